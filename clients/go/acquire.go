@@ -75,12 +75,13 @@ func Permits(limit uint32) LockOption {
 	}
 }
 
-// Take requests several permits of a semaphore at once (see [Permits]). You get all of them or none. In a set, the
-// number applies to every member that has permits.
+// Take requests several permits of a semaphore at once (see [Permits]). You get all of them or none. If you acquire
+// several semaphores together, you get this many permits from each.
 func Take(permits uint32) LockOption {
 	return func(o *lockOptions) {
 		if o.take = permits; permits == 0 {
-			o.invalid = invalidArgument("take", "take must be from 1 to the limit")
+			o.invalid = invalidArgument("take", "take must be at least 1, and at most the number of permits that "+
+				"the semaphore has")
 		}
 	}
 }
@@ -115,8 +116,8 @@ func Value(text string) LockOption {
 // NewestOnly makes the request replace an earlier waiter that also has this option. The replaced call returns
 // *Superseded.
 //
-// A newest-only request never rejoins the queue. It therefore fails after 30 days, if its session ends, or if the
-// lock moves to another cluster.
+// If the request loses its place in the queue, the call fails, because a retry could replace a newer request. This
+// happens when the session ends, when the lock moves to another cluster, or after 30 days of waiting.
 func NewestOnly() LockOption {
 	return func(o *lockOptions) { o.NewestOnly = true }
 }

@@ -22,8 +22,8 @@ var (
 // work as [Client.WithLock] does.
 //
 // The process remains a candidate during an outage and after it loses the leadership. Such errors go to the
-// [OnError] listener or the log. Lead calls work again even after *LostAfterCommit, so use WithLock for work that
-// must happen only once.
+// [OnError] listener or the log. If the process is elected again, work runs again, even if its last run committed a
+// transaction. For work that must happen only once, use WithLock.
 //
 // Lead returns when ctx ends, when the client is closed, or when work returns anything other than a lost lock or
 // *Unavailable. It also returns configuration errors: an invalid argument, a missing permission, or a credential or
@@ -38,7 +38,8 @@ func (c *Client) Lead(ctx context.Context, name string, work func(context.Contex
 		return err
 	}
 	if wanted.NewestOnly || wanted.IsLease() {
-		return invalidArgument("options", "Lead does not support NewestOnly or leases, because it acquires repeatedly")
+		return invalidArgument("options", "Lead does not support NewestOnly or leases, because it has to rejoin the "+
+			"queue each time it loses the leadership")
 	}
 	for wanted.outlasts = c.isTemporary; ; {
 		lock, err := c.acquire(ctx, wanted)
@@ -120,9 +121,11 @@ func (c *Client) NewElection(name string, options ElectionOptions) (*Election, e
 	return c.NewElectionWithOnLoss(name, options, nil)
 }
 
-// NewElectionWithOnLoss is like [Client.NewElection], but OnDeposed runs once for each loss of leadership, after
-// OnElected has returned. Use onLoss to stop work that runs inside OnElected. If OnElected is slow to return, onLoss
-// runs both during and after it, so onLoss must be safe to call twice.
+// NewElectionWithOnLoss is like [Client.NewElection], for a leader that does its work inside OnElected. When the
+// leadership is lost, onLoss is called so that you can stop that work. OnDeposed is called once, after OnElected has
+// returned.
+//
+// onLoss must be safe to call twice: if OnElected is slow to return, onLoss is called again afterwards.
 func (c *Client) NewElectionWithOnLoss(name string, options ElectionOptions, onLoss func(cause LostCause)) (*Election, error) {
 	wanted, err := newLockOptions(Set(name),
 		[]LockOption{Wait(Forever), MaxHold(options.MaxHold), Value(options.Value), OnError(options.OnError)})

@@ -43,8 +43,8 @@ type fenceOptions struct {
 	transaction sql.TxOptions
 }
 
-// Resource sets the name under which the database records the token. The default is the lock's name, or every name
-// of a set. For a semaphore, the token is by default recorded for each permit that you hold.
+// Resource sets the name under which the database records the token. The default is the lock's name. If you hold
+// several names or semaphore permits, the default is one record for each of them.
 func Resource(name string) FenceOption {
 	return func(o *fenceOptions) { o.resource = name }
 }
@@ -89,9 +89,9 @@ func refuseNested(ctx context.Context, db any) error {
 
 // Fenced runs work in a PostgreSQL, MySQL or SQLite transaction that fails if the lock's token is stale.
 //
-// It begins the transaction, records the token in the database, calls work, and commits. The token of a shared lock
-// is only checked. If the token is stale, Fenced returns a *LockLost without calling work. If work returns an error
-// or panics, the transaction is rolled back. Only statements that use the given *sql.Tx are protected.
+// It begins the transaction, records the token in the database, calls work, and commits. (A shared lock's token is
+// checked, but not recorded.) If the token is stale, Fenced returns a *LockLost without calling work. If work returns
+// an error or panics, the transaction is rolled back. Only statements that use the given *sql.Tx are protected.
 func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Context, *sql.Tx) error,
 	options ...FenceOption) error {
 	if db == nil {
@@ -252,8 +252,10 @@ func guardOf(resource string, members []Member) (_ []Member, err error) {
 		if m.Name == resource {
 			return []Member{m}, nil
 		} else if m.Mode != members[0].Mode {
-			err = invalidArgument("resource", "the names in this set have different modes, so they cannot share the "+
-				"resource "+resource+": omit the resource, or pass one of the names")
+			err = invalidArgument("resource", "these locks were acquired together in different modes (such as "+
+				"shared and exclusive), so they cannot all be fenced as the single "+
+				"resource "+resource+". Omit the resource to fence each lock under its own name, or use the name of "+
+				"one lock as the resource")
 		}
 	}
 	return members[:1], err

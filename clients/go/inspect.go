@@ -34,8 +34,9 @@ func (c *Client) Inspect(ctx context.Context, name string) (*Inspection, error) 
 	return c.inspect(ctx, name, wire.Strict)
 }
 
-// InspectSlots returns the permit numbers (slots) that each client occupies in a semaphore. Use it when holders
-// [Take] several permits. The result covers both the Holders and the Blockers of an [Inspection].
+// InspectSlots reports which permits of a semaphore each client has. It returns all of a client's permit numbers
+// (slots), whereas [Client.Inspect] returns only one. The result includes clients that keep a permit unavailable
+// without holding it, for example because their [MinHold] time has not ended.
 func (c *Client) InspectSlots(ctx context.Context, name string) (map[HolderDetails][]int, error) {
 	found, err := c.askAbout(ctx, name, wire.Strict)
 	if err != nil {

@@ -141,8 +141,10 @@ func (l *Lock) Contended() <-chan struct{} {
 // protect your latest writes.
 //
 // If the cluster does not answer within Options.Timeout, the release is retried in the background. After
-// [Client.Close], Release does nothing. A lease is different: in both of these cases it stays held, and Release
-// returns an error.
+// [Client.Close], Release does nothing.
+//
+// The release of a lease does not continue in the background. If the cluster does not answer or the client is
+// closed, Release returns an error, and the lease stays held.
 func (l *Lock) Release() error {
 	if l == nil {
 		return nilArgument("lock")

@@ -87,8 +87,8 @@ func (l *Lock) Members() (members []Member) {
 
 // Slot returns the number of your permit in a semaphore, starting at 0. No other holder has the same number.
 //
-// For a set, Slot refers to the first name that you passed. If that name has no permits, it refers to the first
-// member that does.
+// If you acquired several names together, use [Lock.SlotsOf] to choose one. Slot uses the first name that you passed
+// if that is a semaphore, and otherwise the first semaphore in [Lock.Members].
 func (l *Lock) Slot() int { return slotOf(l.countedPart().Slot) }
 
 // Slots returns the numbers of all permits that you hold (see [Take]), in ascending order.

@@ -133,8 +133,9 @@ function claimsOfLock(lock, resource) {
   const named = members.find((member) => member.name === resource), { mode } = named ?? members[0];
   if (named && mode === "counted") throw needsOwnResource(resource);
   if (!named && members.some((member) => member.mode !== mode)) {
-    throw new InvalidArgument(`${name}: the names in this set have different modes, so they cannot share the resource ` +
-      `${resource}: omit the resource, or pass one of the names`,
+    throw new InvalidArgument(`${name}: these locks were acquired together in different modes (such as shared and ` +
+      `exclusive), so they cannot all be fenced as the single resource ${resource}. Omit the resource to fence each ` +
+      "lock under its own name, or use the name of one lock as the resource",
       { field: "resource" });
   }
   return [{ resource, token, isShared: mode === "shared" }];

@@ -28,8 +28,8 @@ export function kit(store: Store): string;
 
 export interface ClaimOptions {
   /**
-   * The name under which the database records the token. The default is the lock's name, or every name of a set. For
-   * a semaphore, the token is by default recorded for each permit that you hold.
+   * The name under which the database records the token. The default is the lock's name. If you hold several names or
+   * semaphore permits, the default is one record for each of them.
    */
   resource?: string;
   /**
@@ -61,9 +61,9 @@ export type FencedResult<D, T> = D extends { pragma: unknown } ? T : Promise<Awa
  * Runs `work` in a PostgreSQL, MySQL or SQLite transaction that fails if the lock's token is stale, and returns the
  * result of `work`.
  *
- * It begins the transaction, records (claims) the token in the database, calls `work`, and commits. The token of a
- * shared lock is only checked. If the token is stale, the call fails with LockLost before `work` runs. Any error
- * rolls the transaction back.
+ * It begins the transaction, records (claims) the token in the database, calls `work`, and commits. (A shared lock's
+ * token is checked, but not recorded.) If the token is stale, the call fails with LockLost before `work` runs. Any
+ * error rolls the transaction back.
  *
  * `database` is a pg or mysql2 pool or connection, or a better-sqlite3 database. Only the connection that is passed
  * to `work` is protected.

@@ -30,8 +30,8 @@ struct fl_verdict {
  * result is valid until you free `status`. It is NULL if the server runs release 0.1.0. */
 FL_API const struct fl_verdict *fl_cluster_verdict(const struct fl_cluster_status *status);
 
-/* Sets *ret to true if the cluster stores fast locks in Redis. Listings of strict locks then
- * omit the fast locks. This call does not contact Redis. */
+/* Sets *ret to true if the cluster stores fast locks in Redis. In that case, you have to list fast
+ * locks and strict locks separately. This call does not contact Redis. */
 FL_API int fl_cluster_has_redis(struct fl_client *client, bool *ret, struct fl_error_info *error);
 
 /* Returns true if `holds[index]` may have lasted longer than its `held_for_ms`. That can happen
@@ -86,8 +86,9 @@ struct fl_claim_listing {
 /* Lists the locks that a session holds, oldest first, followed by the locks that it waits for.
  * Paging works as in fl_list_sessions().
  *
- * If `session_id` is NULL, each page lists the oldest holds of a group of sessions. To find the
- * cluster's oldest holds, read all pages and keep the `page_size` lowest tokens. */
+ * If `session_id` is NULL, the call lists the longest-held locks instead. Each page covers only
+ * some of the sessions. For the whole cluster, read all pages, sort the results by token (a lower
+ * token is older), and keep the first `page_size`. */
 FL_API int fl_list_holds(struct fl_client *client, const char *session_id, const char *page,
                          uint32_t page_size, struct fl_claim_listing **ret,
                          struct fl_error_info *error);

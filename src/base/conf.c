@@ -170,8 +170,8 @@ static void read_line(struct conf_reader *reader)
             drop_last_entry(reader->conf);
     } else if (reader->kind == FL_CONF_SECRET && reader->is_empty &&
                reader->kind_of(word) == FL_CONF_UNKNOWN) {
-        fl_text_refuse(text,
-                       "is not a known setting: if it is the password, move it to the line above");
+        fl_text_refuse(text, "is not a known setting: if it is the password for the setting above, "
+                             "put both on the same line");
         return;
     } else if (word.len != 0 && (*sign == '=' || *sign == ':')) {
         reader->key = word;

@@ -94,7 +94,8 @@ static void warn_about_prefix(struct fl_str prefix)
     if (doubt == NULL)
         doubt = fl_value_prefix_doubt(prefix);
     if (doubt == NULL && memchr(prefix.data, ',', prefix.len) != NULL)
-        doubt = "has a comma as a part of the prefix: each prefix needs its own command";
+        doubt =
+            "has a comma, which is read as part of the prefix: each prefix needs its own command";
     if (doubt != NULL)
         cli_error("warning: the argument %s", doubt);
 }

@@ -67,7 +67,8 @@ bool cli_pool_limits_differ(const struct fl_description *pool, uint32_t own_limi
     if (pool->limit == 0 || range.smallest == range.largest)
         return false;
     snprintf(ret_text, CLI_POOL_TEXT_SIZE,
-             "the limits differ, from %" PRIu32 " to %" PRIu32 ": the limit %" PRIu32 " of %s%s %s",
+             "the clients' limits differ, from %" PRIu32 " to %" PRIu32 ": the limit %" PRIu32
+             " of %s%s %s",
              range.smallest, range.largest, waits_for_own_limit ? first->limit : pool->limit,
              waits_for_own_limit ? "the waiter " : "",
              waits_for_own_limit ? first->client : client_with_smallest_limit(pool),

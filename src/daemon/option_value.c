@@ -193,7 +193,9 @@ int fl_option_value_read(struct fl_options *o, const struct fl_option_value *val
     }
     while (r == FL_OK && (item = fl_value_next_item(&rest, (traits & PAIRS) != 0)) != NULL) {
         if ((traits & (PREFIX | PAIRS)) == PREFIX && item != value->text && is_setting(item))
-            warn_about(o, value, "has KEY=VALUE as a prefix: a setting needs its own line");
+            warn_about(o, value,
+                       "has a prefix that looks like KEY=VALUE: if you meant a setting, put it on "
+                       "its own line");
         r = read_item(o, value, item, why);
     }
     return r;

@@ -447,8 +447,9 @@ static const struct row rows[] = {
      "grant no strict locks until this cluster has a placement table. Set this if several clusters "
      "form one service"},
     {"confirm-placement", set_flag, AT(confirm_placement), 0, 0, FLAG, NULL, "no", "yes or no",
-     "after starting, grant no strict locks until another cluster of the service confirms that "
-     "this cluster has not been replaced"},
+     "if several clusters form one service, keep a replaced cluster from granting locks when it "
+     "comes back. At startup, the node asks the other clusters whether its cluster was replaced, "
+     "and grants no strict locks until it knows"},
     {"bootstrap", set_flag, AT(bootstrap), 0, 0, FLAG, NULL, "no", "yes or no",
      "create a new cluster at startup if all peers have empty directories, as `fencelock init` "
      "does"},

@@ -301,8 +301,9 @@ static void keep_literal(struct fl_options *o, const struct given *given)
 {
     if (fl_option_row_set(o, given->value.row, given->literal))
         fl_warnings_add(&o->warnings,
-                        "%s includes its quotes or comment in the value, because existing data was "
-                        "stored under that exact name: write '%s' on every node and gateway",
+                        "%s: the quotes or the comment are read as part of the value, because "
+                        "existing data was stored under that exact name. To make this explicit, "
+                        "write '%s' on every node and gateway",
                         given->value.place, given->literal);
 }
 
@@ -384,9 +385,12 @@ static int apply_all(struct collector *c)
             r = fl_option_value_read(&overridden, &given->value, c->why); /* must be valid, too */
             fl_options_deinit(&overridden);
             if ((given->value.row->traits & LIST) != 0)
-                fl_warnings_add(
-                    &o->warnings, "%s replaces the whole list of %s", winner[option]->value.place,
-                    given->source == FILES ? FL_PATH_SHOWN(given->path) : given->value.place);
+                fl_warnings_add(&o->warnings,
+                                "%s overrides the list that is set in %s. The two lists are not "
+                                "merged: to use both, put all items in one place",
+                                winner[option]->value.place,
+                                given->source == FILES ? FL_PATH_SHOWN(given->path)
+                                                       : given->value.place);
             continue;
         }
         r = check_given(c, given, last[option]);

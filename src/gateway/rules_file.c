@@ -46,8 +46,8 @@ static struct fl_str read_pattern(struct fl_text *text, struct fl_str word, bool
         fl_text_warn(text, "has a word that is taken literally, as a name: write * to match "
                            "everything, or quote the word if it is a name");
     else if (!is_quoted && memchr(word.data, ',', word.len) != NULL)
-        fl_text_warn(text, "has a comma as a part of a name: add a space after it if you meant a "
-                           "list, or quote the name if not");
+        fl_text_warn(text, "has a comma, which is read as part of a name: add a space after it if "
+                           "you meant a list, or quote the name if not");
     else if (!is_quoted || (word.len != 0 && word.data[word.len - 1] == '*'))
         fl_text_warn(text, fl_value_prefix_doubt(word));
     return word;
@@ -62,8 +62,8 @@ static void add_identity(struct parser *parser, const struct fl_text_word *word)
     if (!word->is_quoted && fl_str_equal(word->text, FL_STR("anonymous")))
         rule.who.len = 0;
     else if (fl_value_is(word->text, "anonymous"))
-        fl_text_warn(text, "names an identity, not unauthenticated clients: to match those, write "
-                           "anonymous in lower case without quotes");
+        fl_text_warn(text, "matches only a client that authenticates with this name: to match "
+                           "unauthenticated clients, write anonymous in lower case without quotes");
     else if (word->text.len == 0)
         fl_text_refuse(text,
                        "has an empty identity: write anonymous for clients without authentication");

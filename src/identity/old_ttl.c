@@ -40,8 +40,8 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, cha
         if (vouched.ms <= WAIT_MS_MAX)
             ttl_ms = max_of(ttl_ms, vouched.ms);
         snprintf(text, text_size,
-                 "holders of leases may trust them for %.1f hours (lease_max) after the old "
-                 "cluster stopped; nothing was changed. Stop these holders, or wait that long. "
+                 "clients may still rely on their leases for %.1f hours (lease_max) after the old "
+                 "cluster stopped; nothing was changed. Stop these clients, or wait that long. "
                  "Then run the following, with --old-ttl set to the longest session TTL in use (at "
                  "most 1h): " FL_SAME_COMMAND " --leases-ended --old-ttl %us",
                  ms / 3600e3, (ttl_ms + 999) / 1000);

@@ -41,15 +41,16 @@ int fl_token_floor(uint64_t wall_ms, uint64_t known, uint64_t min_token, uint64_
     } else if (floor < known) {
         snprintf(why, why_size,
                  "tokens may have reached %" PRIu64
-                 ", which is ahead of this machine's clock, and new tokens are based on the clock. "
-                 "Check the clock, or give --min-token with a value above every token that the old "
-                 "cluster issued; nothing was changed",
+                 ", but new tokens are derived from this machine's clock, and would be lower than "
+                 "that. Check the clock, or give --min-token with a value above every token that "
+                 "the old cluster issued; nothing was changed",
                  known);
     } else if (floor > FL_TOKEN_FLOOR_MAX) {
-        snprintf(why, why_size,
-                 "the first token would be above the maximum, %" PRIu64
-                 ", and leave too few tokens: check %s; nothing was changed",
-                 FL_TOKEN_FLOOR_MAX, floor == line ? "the clock of this machine" : "--min-token");
+        snprintf(
+            why, why_size,
+            "the first token would be above the maximum, %" PRIu64
+            ", which would leave too few tokens for future locks: check %s; nothing was changed",
+            FL_TOKEN_FLOOR_MAX, floor == line ? "the clock of this machine" : "--min-token");
     } else {
         *ret_floor = floor;
         return FL_OK;

@@ -398,8 +398,8 @@ void fl_member_refused(struct fl_member *m, uint64_t by, uint8_t verdict)
 
     if (verdict == FL_PEER_ROLLED_BACK) {
         snprintf(why, sizeof why,
-                 "node %llu has seen this node with newer data than it has now, so its directory "
-                 "was restored from an older copy",
+                 "this node has older data than when node %llu last saw it, which means that its "
+                 "directory was restored from an older copy",
                  (ull)fl_server_node(by));
         fl_member__retire(m, why);
     }

@@ -58,9 +58,8 @@ static void print_next_steps(const struct fl_restore *node, uint64_t token)
            "  fencelock node add ID=HOST:PORT\n",
            node->directory, node->node_id, token);
     if (token > fl_token_line(node->now_ms))
-        printf("These tokens are ahead of the clock, from which a restore normally derives them. "
-               "So pass\n"
-               "--min-token to any later restore, too.\n");
+        printf("Pass --min-token to any later restore, too. Without it, a restore derives\n"
+               "tokens from the current time, and this cluster's tokens are already higher.\n");
 }
 
 static int print_valid_backup(const char *path, struct fl_store_fault *fault)

@@ -102,7 +102,7 @@ int fl_init_cluster(struct fl_prober prober, uint64_t min_token)
     if (min_token > FL_TOKEN_FLOOR_MAX) {
         fprintf(stderr,
                 "fencelock init: --min-token is above the maximum, %" PRIu64
-                ", and would leave too few tokens; nothing was changed\n",
+                ", and would leave too few tokens for future locks; nothing was changed\n",
                 FL_TOKEN_FLOOR_MAX);
         return EXIT_FAILURE;
     }

@@ -78,8 +78,8 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     if (is_copy && fl_machine_placement(source->machine) != NULL &&
         may_be_mistaken(restore, source)) {
         snprintf(why, WHY_BYTES,
-                 "the cluster of this backup was not named \"%.100s\": check the backup and "
-                 "--cluster. Restoring under a different name creates a test copy, which would "
+                 "this backup comes from a cluster that was not named \"%.100s\": check the backup "
+                 "and --cluster. Restoring under a different name creates a test copy, which would "
                  "grant the same locks as your other clusters. If you want a test copy, give it an "
                  "unused name and address; nothing was changed",
                  restore->cluster);

@@ -728,14 +728,14 @@ static int check_tail(struct recovery *rec, const struct fl_tail *tail)
 
     if (rec->image.header.number == rec->vote->log_segment && tail->start < rec->vote->log_end)
         return refuse_segment(rec, tail->start,
-                              "damaged record (wrong checksum); this is not an interrupted write, "
-                              "as the vote file shows");
+                              "damaged record (wrong checksum); the vote file shows that this is "
+                              "not an interrupted write");
     if (proof != 0) {
         char what[160];
 
         snprintf(what, sizeof what,
-                 "damaged record (wrong checksum); this is not an interrupted write, as the record "
-                 "at offset %zu shows",
+                 "damaged record (wrong checksum); the record at offset %zu shows that this is not "
+                 "an interrupted write",
                  proof);
         return refuse_segment(rec, tail->start, what);
     }
@@ -804,8 +804,8 @@ static int check_place(struct recovery *rec, unsigned place, size_t previous_end
     if (header->previous_end != previous_end)
         return fl_store__refuse(rec->fault, FL_E_CORRUPT,
                                 "%s/" FL_SEGMENT_PREFIX "%020" PRIu64
-                                ", offset %zu: damaged record (wrong checksum); this is not an "
-                                "interrupted write, as the next log file shows; %s",
+                                ", offset %zu: damaged record (wrong checksum); the next log file "
+                                "shows that this is not an interrupted write; %s",
                                 rec->log->files->directory, header->number - 1, previous_end,
                                 FL_STORE_REMEDY);
     if (header->next_index != rec->next_index)

@@ -170,7 +170,7 @@ class Outages(Rig):
         self.open(1, "names?name=cache/1")
         self.sees("other-tier", main="Not held.*The fast lock of this name is held")
         self.open(1)
-        self.sees("redis", main=f"{redis.address}\\s.*ready.*cannot see the locks that libraries take")
+        self.sees("redis", main=f"{redis.address}\\s.*ready.*do not count locks that clients take")
         self.open(1, "names?tier=FAST")
         redis.kill()
         self.expect("redis-gone", 1, "3 of 3 voters", f"{redis.address} grants no fast locks",
@@ -192,14 +192,14 @@ class Outages(Rig):
             bed.lock(1).SetPlacement(table=moving)
         self.open(1, "sessions")
         self.expect("move-open", 1, "3 of 3 voters", "fencelock placement sync", (SURVIVES, "a move between clusters is unfinished"),
-                    main="lacks other clusters: us")
+                    main="these other clusters: us")
         for command in "sessions", "waits", "holds":
             self.assertIn("does not include cluster us", self.bed.tool(command).stderr)
             self.assertEqual(json.loads(self.bed.tool(command, "--json").stdout)["other_homes"], ["us"])
         self.bed.tool("placement", "sync")
         self.bed.lock(1).SetPlacement(table=self.next_table() + "next prefix * us\n")
         self.open(1, "names")
-        self.sees("names-moving", main="settler.*lacks other clusters: us")
+        self.sees("names-moving", main="settler.*these other clusters: us")
         self.bed.tool("placement", "sync")
         self.expect_health()
 

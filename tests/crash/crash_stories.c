@@ -253,7 +253,7 @@ TEST_WITH(damage_to_the_last_sector_of_a_closed_log_is_seen, struct story *story
     memset(data + 128 + 136, 0, 512);
     assert_int_equal(story_open(story), FL_E_CORRUPT);
     assert_non_null(strstr(story->problem, "log-00000000000000000001, offset 264"));
-    assert_non_null(strstr(story->problem, "as the vote file shows"));
+    assert_non_null(strstr(story->problem, "the vote file shows"));
 }
 
 TEST_WITH(a_last_segment_that_is_gone_is_missed, struct story *story)

@@ -227,7 +227,7 @@ class LaterReleases(Case):
     def test_the_check_refuses_the_tokens_that_a_restore_refuses(self):
         self.assertEqual(self.restore("--dir", "ahead", "--min-token", str(2**52)).returncode, 0)
         check = DAEMON, "--check-backup", self.old / "ahead"
-        self.assert_fails(run(*check), "ahead of this machine's clock")
+        self.assert_fails(run(*check), "derived from this machine's clock")
         self.assertIn("is valid", run(*check, "--min-token", str(2**52 + 2**50)).stdout)
         self.assert_fails(run(*check, "--min-token", str(2**53 - 1)), "above the maximum")
 

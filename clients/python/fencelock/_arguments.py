@@ -67,8 +67,8 @@ def count(value: Any, field: str) -> int:
 def pool_size(value: int) -> int:
     """0 is the default that the signature shows, so it is no error. But the caller may mean a pool that is drained."""
     if count(value, "permits") == 0 and value is not NO_PERMITS:
-        warnings.warn("permits=0 does not mean an empty pool: it requests an ordinary lock instead of a semaphore. If "
-                      "you want that, omit `permits`", RuntimeWarning, stacklevel=3)
+        warnings.warn("permits=0 requests an ordinary lock, not a semaphore with no permits, so the lock can still "
+                      "be granted. If you want an ordinary lock, omit `permits`", RuntimeWarning, stacklevel=3)
     return count(value, "permits")
 
 

@@ -50,9 +50,11 @@ def claim(execute: Union[Session, Connection, AlchemyConnection, Callable[[Liter
 
     See fenced() for `lock` and `resource`.
 
-    A claim normally ends with its transaction, but a SQLAlchemy session repeats it in each new transaction until you
-    release the lock. The claim also flushes the session and expires its objects. It raises FenceError if you have
-    changed stored objects before the claim without flushing them."""
+    A claim normally protects one transaction. If you pass a SQLAlchemy session, its later transactions are protected
+    too, until you release the lock.
+
+    With a session, call claim() before you change any loaded object: it raises FenceError if such a change is waiting
+    to be flushed. It flushes new objects, and makes the session reload all objects when you next use them."""
     refuse_pool(execute)
     if _async_session(execute) is not None or async_connection(execute):
         raise TypeError("an asynchronous session or connection needs `await fencelock.aio.claim(...)`")

@@ -108,8 +108,8 @@ class Client(Closable, ProcessLocal):
         shared       Requests a shared (read) lock, which other shared holders can hold at the same time.
         permits      Makes the lock a semaphore with this many permits. If clients pass different numbers, the
                      smallest applies.
-        take         How many permits to take at once. You get all of them or none. In a set, the number applies to
-                     every name that has permits.
+        take         How many permits to take at once. You get all of them or none. With lock_all(), you get this many
+                     permits from each semaphore.
         fast         Takes the lock in Redis, which is faster but can grant it twice after a failover.
         max_hold     Releases the lock, and reports it as lost, if you do not call progress() for this long.
         min_hold     Keeps the lock unavailable for this long after the grant (up to 30 days), even if you release it
@@ -187,8 +187,9 @@ class Client(Closable, ProcessLocal):
 
         on_elected  Called with the fencing token when this process becomes the leader.
         on_deposed  Called once with the cause when the leadership is lost, after on_elected has returned.
-        on_loss     Like on_deposed, but can stop work that runs inside on_elected. If on_elected is still running
-                    half a second after the loss, on_loss is called then, and again after on_elected returns.
+        on_loss     Called with the cause when the leadership is lost. Use it to stop work inside on_elected: the
+                    client waits at most half a second for on_elected to return. If on_elected takes longer, on_loss
+                    is called a second time afterwards.
         on_error    Called with the error of each failed attempt to become the leader. By default, errors go to the
                     logger "fencelock".
         max_hold    Ends the leadership if you do not call progress() for this many seconds.

@@ -41,7 +41,8 @@ def decorate(function: F, lock_for: Callable[..., Lock]) -> F:
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise _runs_later(function)
     if hasattr(function, "apply_async"):
-        raise InvalidType("workers would run this task without the lock: put the lock's decorator below the task's",
+        raise InvalidType("workers would run this task without the lock: put the lock's decorator below the task's "
+                          "decorator, such as @app.task",
                           field="function")
 
     def call(*args: Any, **kwargs: Any) -> Any:
@@ -75,18 +76,20 @@ def name_from_arguments(template: str, function: Callable[..., Any]) -> Callable
 def refuse_template(name: str, function: Callable[..., Any]) -> None:
     for field in re.findall(r"\{(\w+)", str(name)):
         if field in inspect.signature(function).parameters:
-            raise InvalidArgument(f"lock() does not fill in {{{field}}}: use locked({name!r})", field="name")
+            raise InvalidArgument(f"lock() does not fill in {{{field}}} from the function's arguments: use "
+                                  f"locked({name!r})", field="name")
 
 
 class _NameFormatter(string.Formatter):
     def convert_field(self, value: Any, conversion: Any) -> Any:
         converted = super().convert_field(value, conversion)
         if not isinstance(value, str) and re.search(r" at 0x[0-9a-f]+>", format(converted)):
-            raise InvalidArgument(f"name would contain the address of a {type(value).__name__}, which differs in each "
-                                  "process: use an attribute, as in {invoice.id}", field="name")
+            raise InvalidArgument(f"the lock name would contain the memory address of a {type(value).__name__}, "
+                                  "which differs in each process: use an attribute, as in "
+                                  "{invoice.id}", field="name")
         if any(repr(found) in format(converted) for found in _sets_in(value)):
-            raise InvalidArgument("name would contain a set, whose order differs in each process: pass sorted(...), "
-                                  "or lock each item with lock_all()", field="name")
+            raise InvalidArgument("the lock name would contain a set, whose order differs in each process: pass "
+                                  "sorted(...), or lock each item with lock_all()", field="name")
         return converted
 
 

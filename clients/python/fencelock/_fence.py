@@ -117,8 +117,10 @@ def _claims_of_lock(lock: Any, resource: Optional[str]) -> List[Claim]:
     if resource is not None:
         members = [member for member in members if member.name == resource] or members
         if len({getattr(member, "mode", "exclusive") for member in members}) > 1:
-            raise InvalidArgument(f"{name}: the names in this set have different modes, so they cannot share the "
-                                  f"resource {resource}: omit the resource, or pass one of the names",
+            raise InvalidArgument(f"{name}: these locks were acquired together in different modes (such as shared "
+                                  f"and exclusive), so they cannot all be fenced as the single resource {resource}. "
+                                  "Omit the resource to fence each lock under its own name, or use the name of one "
+                                  "lock as the resource",
                                   field="resource")
         members = members[:1]
     return [claim for member in members for claim in _claims_of_name(member, token, resource)]
@@ -131,8 +133,9 @@ def members_of(lock: Grant) -> Sequence[Any]:
 
 def _own(lock: Lock) -> Lock:
     if lock._user is None and lock._users.has_had_several and lock._users.is_stranger():
-        raise FenceError(f"the lock object of {lock.name} has had several holders, so its token may belong to another "
-                         "thread or task: pass the hold that `with` or acquire() returns", reason="NOT_A_HOLD")
+        raise FenceError(f"the lock object of {lock.name} has had several holders, so its token may belong to "
+                         "another thread or task: pass the object that `with` or acquire() returns "
+                         "instead", reason="NOT_A_HOLD")
     return lock
 
 

@@ -45,19 +45,20 @@ class fenced:
         with fencelock.fenced(connection, lock):
             ...  # read and write here
 
-    It begins the transaction, records (claims) the token in the database, and commits at the end of the block. The
-    token of a shared lock is only checked. If the token is stale, LockLost is raised before the block runs. Any
-    exception rolls the transaction back.
+    Before your block runs, fenced() begins a transaction and records the lock's token in the database. If a later
+    holder has already recorded a higher token, it raises LockLost instead. The transaction commits when the block
+    ends, and rolls back if the block raises an exception.
 
-    If a SQLAlchemy session has begun a transaction automatically and has only read, fenced() takes over that
-    transaction. The session's objects are expired after the claim.
+    With SQLAlchemy, you can pass a session that you have already used for reading, unless you began its transaction
+    explicitly. Objects that it loaded earlier are reloaded when you next use them.
 
     database  A psycopg 2 or 3, PyMySQL, sqlite3 or Django connection, or a SQLAlchemy engine, connection, session or
               sessionmaker. Use `async with` for asynchronous objects. `with ... as` gives you the connection or
               session to use.
-    lock      A lock, an election, any object with `name` and `token`, or a list of these.
-    resource  The name under which the database records the token. The default is the lock's name, or every name of a
-              set. For a semaphore, the token is by default recorded for each permit that you hold.
+    lock      A lock, an election, any object with `name` and `token`, or a list of these. A shared lock's token is
+              checked, but not recorded.
+    resource  The name under which the database records the token. The default is the lock's name. If you hold several
+              names or semaphore permits, the default is one record for each of them.
     wait      How many seconds to wait for another holder's transaction to end. The default is no limit, or twice the
               client's TTL inside Django's atomic().
     """

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from ._client import Client
 
 L = TypeVar("L", bound="Lock")
-_KEEP_THE_HOLD = "use the hold that `with` or acquire() returns"
+_KEEP_THE_HOLD = "use the object that `with` or acquire() returns instead"
 # Not 0: the request still joins the queue, so the holder gets its notice of a waiter, and newest_only stays valid.
 _SHORTEST_WAIT_MS = 1
 on_grant: Optional[Callable[[Client, Hold], None]] = None  # for the test helper
@@ -40,8 +40,8 @@ class Lock(ProcessLocal):
     Use it in a `with` statement, as a decorator, or with acquire() and release(), as often as you like. Threads and
     tasks can share it, and wait for each other just as separate clients do.
 
-    `with` and acquire() return a second Lock object, called the hold, which represents that one grant on any thread.
-    Pass the hold to the code that needs the token or releases the lock."""
+    `with` and acquire() return a second Lock object, called the hold. The hold always refers to that one acquisition,
+    no matter which thread uses it. Pass the hold to the code that needs the token or releases the lock."""
 
     _instead_of_pickling = ("take the lock in that process, with a Client of its own. To fence its writes with this "
                             "hold, pass types.SimpleNamespace(name=hold.name, token=hold.token)")

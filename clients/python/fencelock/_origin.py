@@ -41,8 +41,9 @@ class Origin:
         if (not is_hold or is_nested and is_same_task) and not is_beside and not _is_argument(lock, entering):
             raise reentry(lock.name)
         warnings.warn_explicit(
-            f"`with` takes over the lock on {lock.name} that {self._calls[0][1].co_name}() acquired, and releases it "
-            "at the end of the block: to release it on purpose, call release() on the result of acquire() instead",
+            f"`with` takes over the lock on {lock.name} that {self._calls[0][1].co_name}() acquired, and will "
+            "release it at the end of the block, although that function may still need it. If you do mean to "
+            "release it here, call release() on the result of acquire() instead",
             RuntimeWarning, entering.f_code.co_filename, entering.f_lineno,
             registry=entering.f_globals.setdefault("__warningregistry__", {}))
 

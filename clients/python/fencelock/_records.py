@@ -53,7 +53,8 @@ def require_highest(claim: Claim, seen: int) -> None:
 
 def unclaimed(claim: Claim) -> FenceError:
     return FenceError(f"{claim.resource}: token {claim.token} was not claimed; claim it before the first read. If "
-                      "you did, the record was deleted or replaced without the fence: acquire the lock again",
+                      "you did claim it, code that bypasses the fence has since deleted or replaced the record: "
+                      "acquire the lock again",
                       reason="NOT_CLAIMED")
 
 

@@ -36,6 +36,7 @@ class EarlierVersions:
             earlier = self._of_state.pop(state)
             if earlier not in state.attrs[_version_attribute(state)].load_history().non_added():
                 warnings.warn(f"this session loaded an object of {type(instance).__name__} before the claim, and its "
-                              "row has changed since. The claim has reloaded its version, so version_id_col does not "
-                              "stop this write. Decide only on what you read after the claim. If you already do, call "
-                              "session.expire_all() before the claim to avoid this warning", FenceWarning)
+                              "row has changed since. This write may therefore be based on outdated values, and "
+                              "version_id_col cannot detect that, because the claim reloaded the version. Use only "
+                              "values that you read after the claim. If you already do, call session.expire_all() "
+                              "before the claim to avoid this warning", FenceWarning)

@@ -84,7 +84,10 @@ class Description:
 
 @dataclass(frozen=True)
 class NameInfo:
-    """A lock that is in use, as returned by Client.names(). The fields from `client` on describe its oldest holder."""
+    """A lock that is in use, as returned by Client.names().
+
+    `holders` and `waiters` are counts. `client`, `token`, `held_for`, `value` and `kind` describe the client that has
+    held the lock the longest."""
     name: str
     mode: str
     holders: int

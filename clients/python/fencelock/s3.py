@@ -47,8 +47,9 @@ def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = Fals
         if version.token > own.token:
             raise own.lost(version.token)
         if version.data and not version.token and not adopt:
-            raise FenceError(f"{target} has no token, and a claim adds a line to its content: pass adopt=True if its "
-                             "readers expect that", reason="NOT_FENCED")
+            raise FenceError(f"{target} has no token yet. A claim would insert the token as the object's first line: "
+                             "pass adopt=True if every program that reads the object expects that "
+                             "line", reason="NOT_FENCED")
         properties = target.properties(version)
         if target.put(own.token, version.data, version.condition(), properties):
             _verify_conditions(target, own.token, version.data, properties)

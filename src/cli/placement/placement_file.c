@@ -103,8 +103,9 @@ static void translate_subject(struct translation *t, enum line_kind kind, struct
     if (kind == PREFIX && !word.is_quoted) {
         fl_text_refuse(&t->text, fl_value_prefix(&word.text));
         if (memchr(word.text.data, ',', word.text.len) != NULL)
-            fl_text_warn(&t->text,
-                         "has a comma as a part of the prefix: each prefix needs its own line");
+            fl_text_warn(
+                &t->text,
+                "has a comma, which is read as part of the prefix: each prefix needs its own line");
     }
     if (kind == PREFIX)
         fl_text_warn(&t->text, fl_value_prefix_doubt(word.text));

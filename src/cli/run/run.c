@@ -242,7 +242,7 @@ static bool parse_arguments(struct run_options *run, int end, int argc, char **a
 {
     if (run->under != NULL) {
         if (run->common->exit_code == -1 && optind < end)
-            cli_usage_error(run->common, "--under takes the name from its file: remove %s",
+            cli_usage_error(run->common, "--under reads the lock name from its file: remove %s",
                             argv[optind]);
         run->command = &argv[end < argc ? end + 1 : argc];
     } else if (run->common->exit_code == -1 && optind == end && end + 2 < argc &&

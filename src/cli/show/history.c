@@ -63,8 +63,9 @@ static void print_late_starts(const json_t *holds)
         const json_t *hold = json_array_get(holds, i);
 
         if (json_is_true(json_object_get(hold, "may_be_longer")))
-            printf("Token %" JSON_INTEGER_FORMAT " may be older than FROM says: time during which "
-                   "the cluster had no leader may not be counted.\n",
+            printf("Token %" JSON_INTEGER_FORMAT
+                   " may have been granted earlier than the FROM column shows, because the leader "
+                   "changed while the lock was held.\n",
                    json_integer_value(json_object_get(hold, "token")));
     }
 }
@@ -118,9 +119,10 @@ const struct cli_command cli_history = {
             "Shows the current and past holders of the lock NAME, newest first. Times are in\n"
             "UTC.\n"
             "\n"
-            "The history may not count time during which the cluster had no leader. So a lock\n"
-            "that was held across a change of leader may have been acquired earlier than\n"
-            "shown, and --ago can miss it. The output points out such entries.\n"
+            "If the cluster's leader changed while a lock was held, the lock may have been\n"
+            "acquired earlier than shown, and --ago can miss that holder. This is because the\n"
+            "history's clock can pause while there is no leader. The output tells you which\n"
+            "entries are affected.\n"
             "\n"
             "The cluster remembers about the last 150,000 releases and 150,000 losses, across\n"
             "all locks. The output says how far back the history reaches. Fast locks have no\n"

@@ -67,8 +67,8 @@ static void print_requests(const json_t *requests)
     }
     CLI_PRINT_TABLE(rows, columns);
     if (has_own_wait)
-        puts(
-            "A client that waits for itself is stuck, unless another of its threads has the lock.");
+        puts("A client that waits for itself has requested a lock that it already holds. It is "
+             "stuck, unless another of its threads releases the lock.");
     json_decref(rows);
 }
 

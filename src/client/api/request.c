@@ -121,9 +121,9 @@ void fl_request__warn_of_long_wait(const struct fl_client_request *request)
         request->wait_ms == FL_WAIT_FOREVER || atomic_exchange(&has_warned, true))
         return;
     fprintf(stderr,
-            "fencelock: warning: the wait for %s is not shorter than its minimum hold, so each "
-            "waiting client can get the lock in turn and repeat the job. To run a job once, make "
-            "the wait far shorter (in the CLI: --at-least 5m --wait 1m)\n",
+            "fencelock: warning: the wait for %s is at least as long as the lock's minimum hold, "
+            "so each waiting client can get the lock in turn and repeat the job. To run a job "
+            "once, make the wait far shorter (in the CLI: --at-least 5m --wait 1m)\n",
             request->name);
 }
 

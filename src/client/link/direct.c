@@ -341,8 +341,9 @@ static void warn_of_servers(struct fl_direct *direct, const char *variable, cons
     if (!direct->has_warned_of_servers)
         fprintf(stderr,
                 "libfencelock: the gateways use %s but %s is %s: two clients can hold one lock if "
-                "these are different servers. If they are the same, list each as "
-                "THEIR_NAME=HOST:PORT, using the gateways' name for it\n",
+                "these are different servers. If they are the same servers, list each as "
+                "THEIR_NAME=HOST:PORT, where THEIR_NAME is the name or address that the gateways "
+                "use for it\n",
                 announced, variable, own);
     direct->has_warned_of_servers = true;
 }

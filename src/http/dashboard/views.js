@@ -9,7 +9,8 @@ const value = (of) => (of.value ? h("span", { class: "name value" }, of.value) :
 const danger = (verb, click) => h("button", { class: "danger", type: "button", click }, verb);
 const nextPage = (list, act) =>
   (list.next_page_token ? h("p", {}, h("button", { type: "button", click: () => act.page(list.next_page_token) }, "Next page")) : null);
-const otherHomes = (list) => (list.other_homes.length > 0 ? note(`This list lacks other clusters: ${list.other_homes.join(", ")}.`) : null);
+const otherHomes = (list) => (list.other_homes.length > 0 ? note("This list does not include these other clusters: " +
+  `${list.other_homes.join(", ")}.`) : null);
 
 // Leads to the client's session. An ID that ends in zeros is hidden from this user.
 function client(of, act) {
@@ -137,8 +138,8 @@ function redis(servers) {
     ["Server", (s) => h("span", { class: "name" }, s.server)],
     ["State", (s) => h("span", { class: s.is_ready ? "tag good" : "tag bad" }, s.is_ready ? "ready" : "grants nothing")],
     ["Cause", (s) => s.why || null]], servers, ""),
-  note("This page cannot see the locks that libraries take directly from Redis: no figure here counts them. " +
-    "To list those that are held now, choose “Fast locks” under Names."));
+  note("The figures on this page do not count locks that clients take directly from Redis. To list the fast locks " +
+    "that are held now, choose “Fast locks” under Names."));
 }
 
 function role(node) {

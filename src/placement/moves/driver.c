@@ -120,8 +120,8 @@ static int cancel_move(struct driver *d, int reason)
                fl_driver__copy(d, UINT32_MAX) == FL_OK;
     if (r < 0)
         return fl_driver__fail(d, r,
-                               "%.300s. Free locks that are being moved cannot be acquired until "
-                               "`fencelock placement sync` succeeds",
+                               "%.300s. The move is unfinished, so the locks that it was moving "
+                               "cannot be acquired until `fencelock placement sync` succeeds",
                                why);
     return fl_driver__fail(d, reason,
                            "%.300s. The move was cancelled, and no name has moved: %stry again, "
@@ -285,7 +285,8 @@ static int create_table(struct driver *d)
 
     if (d->wanted->version != 0)
         return fl_driver__fail(d, FL_E_STALE,
-                               "there is no placement table yet: begin with version 0");
+                               "there is no placement table yet: to create the first one, write "
+                               "\"version 0\" in your file");
     r = fl_driver__find_clusters(d, &found);
     if (r == FL_OK)
         r = fl_driver__find_first_home(d, &found, &home);

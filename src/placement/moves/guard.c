@@ -33,9 +33,10 @@ static int fail_in_use(const struct driver *d, const struct fl_placed_cluster *c
 {
     return fl_driver__fail(
         d, FL_E_CONFLICT,
-        "cluster %.*s has no table yet, and has names in use that another cluster could grant too. "
-        "Check its endpoints. If they are right, stop its clients, and force-release any locks "
-        "that `fencelock ls` still shows there; nothing was changed",
+        "cluster %.*s cannot be added to the placement table while it has locks in use, because "
+        "another cluster could grant the same locks. Check that its endpoints are correct. If they "
+        "are, stop its clients, and force-release any locks that `fencelock ls` still shows there; "
+        "nothing was changed",
         FL_STR_ARGS(cluster->name));
 }
 
@@ -252,11 +253,11 @@ int fl_driver__check_gone(const struct driver *d, const struct fl_placed_cluster
 
     for (size_t i = 0; i < n; i++)
         if (find_lost(d, lost, &greetings[i]) == FL_FINDING_RUNS)
-            return fl_driver__fail(
-                d, FL_E_EXISTS,
-                "the cluster %.*s still answers at %.*s: repair it, or stop all its nodes "
-                "permanently. To change its endpoints, use `fencelock placement apply`",
-                FL_STR_ARGS(lost->name), FL_STR_ARGS(greetings[i].endpoint));
+            return fl_driver__fail(d, FL_E_EXISTS,
+                                   "the cluster %.*s still answers at %.*s, so it cannot be "
+                                   "replaced: repair it, or stop all its nodes permanently. To "
+                                   "change its endpoints, use `fencelock placement apply`",
+                                   FL_STR_ARGS(lost->name), FL_STR_ARGS(greetings[i].endpoint));
     for (size_t i = 0; i < n; i++)
         if (may_be_successor(d, lost, greetings, n, i))
             return fl_driver__fail(d, FL_E_EXISTS,

@@ -42,7 +42,7 @@ def a_wait_that_is_not_shorter_than_its_minimum_hold_warns(s):
     client = s.client()
     for wait in MINUTE - 1, "forever", MINUTE:
         s.acquire(client, name=f"{s.name}/{wait}", wait=wait, min_hold=MINUTE).ok()
-    [warning] = s.wait_for(lambda: [line for line in s.interpreter.log if "is not shorter" in line], "the warning")
+    [warning] = s.wait_for(lambda: [line for line in s.interpreter.log if "is at least as long" in line], "the warning")
     assert f"/{MINUTE} " in warning, warning
 
 

@@ -270,7 +270,7 @@ class Threads(Strict):
             lock = self.client.lock(self.name)
             hold = holder(lock.acquire).result()
             self.assertIsInstance(rival(lock.acquire).exception(), fencelock.LockTimeout)
-            self.assertRaisesRegex(RuntimeWarning, "use the hold", releaser(lock.release).result)
+            self.assertRaisesRegex(RuntimeWarning, "use the object", releaser(lock.release).result)
             self.assertEqual(self.tokens(), [hold.token])
             releaser(hold.release).result()
 
@@ -280,7 +280,7 @@ class Threads(Strict):
         def job():
             lock.acquire()
             self.assertIsInstance(rival(lock.acquire).exception(), fencelock.LockTimeout)
-            self.assertRaisesRegex(RuntimeError, "not acquired.*use the hold", rival(lock.release).result)
+            self.assertRaisesRegex(RuntimeError, "not acquired.*use the object", rival(lock.release).result)
             lock.release()
 
         job()
@@ -460,7 +460,7 @@ class Threads(Strict):
 
     def test_zero_permits_warn_unless_they_are_the_default(self):
         for request in self.client.lock, lambda name, **options: self.client.lock_all([name], **options):
-            with self.assertWarnsRegex(RuntimeWarning, "permits=0 does not mean an empty pool"):
+            with self.assertWarnsRegex(RuntimeWarning, "permits=0 requests an ordinary lock"):
                 request(self.name, permits=0)
             with warnings.catch_warnings():
                 warnings.simplefilter("error")

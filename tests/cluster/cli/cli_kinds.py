@@ -353,7 +353,7 @@ class Kinds(unittest.TestCase):
 
         self.lease("--limit", "4", "--client-name", "old")
         self.assertEqual(said("--limit=4") + said("--limit=40", "--quiet"), "")
-        self.assertIn("the limits differ, from 4 to 40: the limit 4 of old applies to all", said("--limit=40"))
+        self.assertIn("the clients' limits differ, from 4 to 40: the limit 4 of old applies to all", said("--limit=40"))
         job = self.start("run", self.name, "--limit=8", "--take=4", "--wait=1h", "--", "true")
         self.assertIn("1 of 4 permits are taken", job.stderr.readline())
         self.assertIn("the limit 4 of old holds the queue back", job.stderr.readline())

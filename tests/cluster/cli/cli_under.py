@@ -165,7 +165,7 @@ class Under(unittest.TestCase):
         self.tool("release", self.file)
         self.lease()
         self.under(code=64, saying="missing COMMAND")
-        self.under("name", "--", "true", code=64, saying="takes the name from its file")
+        self.under("name", "--", "true", code=64, saying="reads the lock name from its file")
         for option in "--wait=1s", "--shared", "--also=x", "--ttl=5s", "--tier=fast", "--value=x":
             self.under(option, "--", "true", code=64, saying="acquires nothing")
 

@@ -137,13 +137,13 @@ class StuckJobs(Case):
     def test_history_marks_a_hold_that_lasted_through_an_outage(self):
         self.start(1)
         self.hold("early", "a")
-        self.assertNotIn("may be older", self.bed.tool("history", "a").stdout)
+        self.assertNotIn("may have been granted earlier", self.bed.tool("history", "a").stdout)
         self.bed.kill(1)
         self.bed.start(1)
         self.bed.leader()
         hold, = self.bed.json("history", "a")["holds"]
         self.assertTrue(hold["may_be_longer"])
-        self.assertIn(f"Token {hold['token']} may be older", self.bed.tool("history", "a").stdout)
+        self.assertIn(f"Token {hold['token']} may have been granted earlier", self.bed.tool("history", "a").stdout)
         self.bed.tool("run", "b", "--", "true")
         self.assertNotIn("may_be_longer", self.bed.json("history", "b")["holds"][0])
 

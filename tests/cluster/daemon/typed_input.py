@@ -63,7 +63,7 @@ class Options(Programs):
         self.assertIn("strict_prefix = c/ ", self.check(text, STRICT_PREFIXES="c/").stdout)
         done = self.check(text, "--strict-prefix=d/", "--strict-prefixes=e/", STRICT_PREFIX="c/")
         self.assertIn("strict_prefix = d/,e/ ", done.stdout)
-        self.assertIn("--strict-prefix replaces the whole list of conf", done.stderr)
+        self.assertIn("--strict-prefix overrides the list that is set in conf", done.stderr)
 
     def test_what_is_ambiguous_or_cannot_work_is_refused(self):
         for line, cause in (("strict_prefix = a/**", "**"), ("strict_prefix = *", "all names"),
@@ -129,7 +129,7 @@ class Options(Programs):
         self.assertNotIn(key[-80:-60], said)
 
     def test_a_setting_that_does_not_count_is_reported(self):
-        self.assertIn("needs its own line", self.check(NODE + "strict_prefix = a/ rules=x").stderr)
+        self.assertIn("put it on its own line", self.check(NODE + "strict_prefix = a/ rules=x").stderr)
         self.assertEqual(self.check(NODE + "strict_prefix = zone=eu/, day=1/").stderr, "")
         self.assertEqual(self.check(NODE, CREDENTIAL="x", CREDENTIAL_FILE="x", CA="x", ENDPOINTS="x").stderr, "")
         self.env.update(FENCELOCKD="x", FENCELOCKD_OPTS="x", FENCELOCKD_RULES="x")

@@ -192,7 +192,7 @@ class Mistakes(Operator):
         self.write_table()
         for bed in eu, us:
             self.hold(bed, "job").stdout.readline()
-        self.refuse("apply FILE", "has names in use", eu, us)
+        self.refuse("apply FILE", "has locks in use", eu, us)
 
     def test_an_address_that_changes_hands_during_a_command(self):
         eu, us, stranger = self.start("eu"), self.start("us"), self.start("stranger")

@@ -141,7 +141,7 @@ class Disasters(unittest.TestCase):
         bed.tool("backup", f"{bed.dir}/backup.flb")
         trial = ["restore", f"{bed.dir}/backup.flb", "--node-id", "1", "--dir", f"{bed.dir}/new",
                  *bed.cluster_options(), "--check-config"]
-        self.assertIn("holders of leases", tool(*trial, code=1).stderr)
+        self.assertIn("rely on their leases", tool(*trial, code=1).stderr)
         self.assertIn("can begin", tool(*trial, "--leases-ended", "--old-ttl", "10s").stdout)
         self.assertFalse(os.path.exists(f"{bed.dir}/new"))
 

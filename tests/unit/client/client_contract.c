@@ -289,11 +289,12 @@ TEST(a_wait_that_is_not_shorter_than_its_minimum_hold_warns_once)
     options.wait_ms = FL_WAIT_FOREVER;
     expect_warnings(0, options, "");
     options.wait_ms = 5000;
-    expect_warnings(0, options,
-                    "fencelock: warning: the wait for L is not shorter than its minimum hold, so "
-                    "each waiting client can get the lock in turn and repeat the job. To run a job "
-                    "once, make the wait far shorter "
-                    "(in the CLI: --at-least 5m --wait 1m)\n");
+    expect_warnings(
+        0, options,
+        "fencelock: warning: the wait for L is at least as long as the lock's minimum hold, so "
+        "each waiting client can get the lock in turn and repeat the job. To run a job "
+        "once, make the wait far shorter "
+        "(in the CLI: --at-least 5m --wait 1m)\n");
 }
 
 TEST(an_option_without_effect_warns_once)

@@ -59,8 +59,9 @@ func warnOfLongWait(r *backend.Request) {
 		return
 	}
 	longWaitWarning.Do(func() {
-		log.Printf("fencelock: warning: the wait for %s is not shorter than its minimum hold, so each waiting client can get the lock in turn and repeat the job. "+
-			"To run a job once, make the wait far shorter", r.Name)
+		log.Printf("fencelock: warning: the wait for %s is at least as long as the lock's minimum hold, so each "+
+			"waiting client can get the lock in turn and repeat the job. To run a job once, make the wait far "+
+			"shorter", r.Name)
 	})
 }
 

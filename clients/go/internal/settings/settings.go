@@ -95,8 +95,9 @@ func refuseRedis() error {
 	}
 	for _, name := range []string{"REDIS", "REDIS_SENTINELS"} {
 		if orVariable("", name) != "" {
-			return fault.NewInvalid("redis", "%s is set, but the client in pure Go takes fast locks only through a gateway: "+
-				"set FENCELOCK_REDIS=gateway, or use the cgo module that `make clients` builds", prefix+name)
+			return fault.NewInvalid("redis", "%s is set, but the pure Go client cannot connect to Redis, and takes "+
+				"fast locks only through a gateway: set FENCELOCK_REDIS=gateway, or use the cgo module that `make "+
+				"clients` builds", prefix+name)
 		}
 	}
 	return nil

@@ -20,9 +20,9 @@ import javax.sql.DataSource;
  *
  * <pre>{@code Fence.of(lock).run(dataSource, connection -> settle(connection));}</pre>
  *
- * This call begins a transaction, records (claims) the token in the database, runs your code, and commits. The token
- * of a shared lock is only checked. If the token is stale, the call throws {@link LockLost} before your code runs.
- * Any exception rolls the transaction back. Only the connection that is passed to your code is protected.
+ * This call begins a transaction, records (claims) the token in the database, runs your code, and commits. (A shared
+ * lock's token is checked, but not recorded.) If the token is stale, the call throws {@link LockLost} before your
+ * code runs. Any exception rolls the transaction back. Only the connection that is passed to your code is protected.
  */
 public final class Fence {
     /** Code that runs in a fenced transaction and returns nothing. */
@@ -85,8 +85,10 @@ public final class Fence {
         List<Member> named = lock.members().stream().filter(member -> member.name().equals(resource)).toList();
         List<Mode> modes = (named.isEmpty() ? lock.members() : named).stream().map(Member::mode).distinct().toList();
         if (modes.size() > 1)
-            throw new InvalidArgument("resource", lock.name() + ": the names in this set have different modes, so they "
-                + "cannot share the resource " + resource + ": omit the resource, or pass one of the names");
+            throw new InvalidArgument("resource", lock.name() + ": these locks were acquired together in different "
+                + "modes (such as shared and exclusive), so they cannot all be fenced as the single "
+                + "resource " + resource + ". Omit the resource to fence each lock under its own "
+                + "name, or use the name of one lock as the resource");
         if (!named.isEmpty() && modes.contains(Mode.COUNTED))
             throw needsOwnResource(resource);
         return new Fence(List.of(claimOf(resource, token, modes.contains(Mode.SHARED))), List.of(lock));
@@ -164,8 +166,10 @@ public final class Fence {
 
     /**
      * Checks the tokens of shared locks and semaphores again. Call it just before you commit a transaction that
-     * began with {@link #claim(Connection)}, because a writer that claims a resource for the first time does not
-     * wait for your transaction. For exclusive locks, this method does nothing.
+     * began with {@link #claim(Connection)}. For exclusive locks, this method does nothing.
+     *
+     * <p>A new writer normally waits for your transaction to end. The very first writer of a resource does not, so it
+     * may have changed the data while you were reading. This second check detects that.
      */
     public void recheck(Connection connection) {
         if (!sharedClaims().isEmpty())
@@ -205,8 +209,9 @@ public final class Fence {
     }
 
     /**
-     * A stricter form of {@link #claim(Connection)}. If the transaction has already run a statement, this method
-     * succeeds only for an exclusive lock whose token has already been claimed, for example by the calling method.
+     * Like {@link #claim(Connection)}, but fails if the transaction has already run a statement, because it may have
+     * read outdated data. Earlier statements are allowed only if the lock is exclusive and its token was already
+     * claimed, for example by the method that called yours.
      */
     public void join(Connection connection) {
         joining(() -> {

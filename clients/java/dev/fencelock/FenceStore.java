@@ -33,7 +33,7 @@ public enum FenceStore {
     enum Past { NOTHING, MAY_HAVE_READ, HAS_CLAIMED }
 
     record Claim(String resource, long token, boolean isShared) implements Comparable<Claim> {
-        /** In byte order, as in all packages, so that two transactions cannot deadlock on their fence rows. */
+        /** Sorts claims in byte order. All client libraries claim in this order, which prevents deadlocks. */
         @Override
         public int compareTo(Claim other) {
             return Arrays.compareUnsigned(resource.getBytes(UTF_8), other.resource.getBytes(UTF_8));

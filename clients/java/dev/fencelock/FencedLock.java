@@ -140,8 +140,9 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
             entries = new Entries(acquire.await(new LockRequest(client, name, wait, options)));
             client.entries.put(owner(), entries);
         } else if (!isShared && entries.writes == 0) {
-            throw new IllegalMonitorStateException(name + ": this thread has the read lock, and would wait for itself: "
-                + "unlock the read lock first, or take the write lock before the read lock");
+            throw new IllegalMonitorStateException(name + ": this thread holds the read lock, so it would wait for "
+                + "itself forever to get the write lock: unlock the read lock first, or take the write lock before "
+                + "the read lock");
         } else {
             entries.hold.check(Duration.ZERO);
         }

@@ -27,8 +27,9 @@ final class CopiedChild {
         settled = values();
         for (int i = 0; i < settled.size(); i++) {
             if (!Objects.equals(earlier.get(i), settled.get(i)) && !session.contains(child))
-                throw new FenceException("DETACHED_ENTITY", "a new " + persister.getEntityName() + " was saved as a copy, "
-                    + "because a claim had detached its parent, so its new value of '" + persister.getPropertyNames()[i]
+                throw new FenceException("DETACHED_ENTITY", "a new " + persister.getEntityName() + " was added to a "
+                    + "parent entity that a claim had detached. It was saved as a copy, so your later change to "
+                    + "'" + persister.getPropertyNames()[i]
                     + "' would be lost. Load the parent again after the last claim, and add the child to that object", null);
         }
     }

@@ -34,9 +34,13 @@ public final class FencelockProvider implements ExtensibleLockProvider {
     private final boolean usesLeases;
 
     /**
-     * Creates a provider for jobs that fence all their writes. If the process crashes, its locks are released after
-     * the client's TTL. However, a pause or an outage that lasts as long also releases them, so a second run can
-     * start before {@code lockAtMostFor}. The provider does not close the client.
+     * Creates a provider whose locks expire when the cluster has not heard from this process for the client's TTL.
+     * After a crash, a job can therefore run again without waiting for {@code lockAtMostFor}.
+     *
+     * <p>A long pause or a network outage also makes the locks expire, so two runs of a job can overlap. Use this
+     * constructor only if your jobs fence all their writes. Otherwise, use {@link #withLeases}.
+     *
+     * <p>The provider does not close the client.
      */
     public FencelockProvider(Client client) {
         this(client, false);
