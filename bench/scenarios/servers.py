@@ -79,6 +79,16 @@ class Nodes(rig.Bed):  # type: ignore[misc]
         user, system, *children = map(int, stat_of(f"/proc/{self.nodes[i].process.pid}")[11:15])
         return (user + system) / TICK, sum(children) / TICK
 
+    def loop_seconds(self) -> tuple[float, float]:
+        """How long the nodes' consensus loops have run, and have waited for a processor. 0: the kernel does not say."""
+        files = (Path(f"/proc/{node.process.pid}/schedstat") for node in self.nodes.values())
+        rows = [file.read_text().split() for file in files if file.exists()]
+        return sum(int(row[0]) for row in rows) / 1e9, sum(int(row[1]) for row in rows) / 1e9
+
+    def forks_ms(self, i: int) -> list[float]:
+        """How long each snapshot so far has stalled the node."""
+        return [float(ms) for ms in re.findall(r"event loop blocked for ([\d.]+) ms while forking", self.log(i))]
+
     def leader_first(self) -> list[int]:
         """The leader's gateway is the fastest. With endpoints in this order, each cluster gets the same load there."""
         leader = self.leader()
