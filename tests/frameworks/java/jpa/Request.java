@@ -76,9 +76,9 @@ public abstract class Request {
     @After
     public void endRequest() {
         TransactionSynchronizationManager.unbindResource(factory);
-        assertEquals(List.of(), log);
         if (view.isOpen())
             view.close();
+        assertEquals(List.of(), log);
     }
 
     static void resetRows(int accounts) {
