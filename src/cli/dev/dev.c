@@ -38,6 +38,7 @@
 #define PORT_STEP        10  /* node 1 at 3362 to 3364, node 2 at 3372 to 3374, ... */
 #define CLUSTER_STEP     100 /* cluster c1 from 3362, c2 from 3462, ... */
 #define DEV_CLIENT       "developer"
+#define DISK_RESERVE     "8388608" /* an eighth of the default: all nodes share one laptop's disk */
 
 struct dev_cluster {
     char name[8];           /* "dev"; with several clusters "c1" and so on */
@@ -514,6 +515,7 @@ static void exec_node(const struct dev_run *run, const struct dev_node *node, in
     if (!was_ready_before(node))
         argv[n++] = "--bootstrap";
     argv[n] = NULL;
+    setenv("FENCELOCK_DISK_RESERVE", DISK_RESERVE, 0);
     log = open(printf_new("%s/log", node->dir), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     setpgid(0, 0); /* ^C must reach only this process, which stops the nodes */
     prctl(PR_SET_PDEATHSIG, SIGTERM);

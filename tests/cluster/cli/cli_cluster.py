@@ -250,6 +250,12 @@ class DevTest(unittest.TestCase):
             refused = tool("dev", "--dir", dir, "--nodes", "5", code=70)
             self.assertIn("--nodes 3", refused.stderr)
 
+    def test_five_nodes_start_with_under_100_mib_of_disk(self):
+        with Dev(nodes=5) as cluster:
+            cluster.tool("run", "L", "--wait", "30s", "--", "true", check=True)
+            used = subprocess.run(["du", "-sm", cluster.dir], stdout=subprocess.PIPE, text=True).stdout
+            self.assertLess(int(used.split()[0]), 100)
+
     def test_several_clusters_keep_their_ports_and_state(self):
         def grant(cluster, name):
             done = cluster.tool("run", name + "/x", "--wait", "30s", "--endpoints", cluster.clusters[name], "--", "sh", "-c",
