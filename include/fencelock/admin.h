@@ -124,7 +124,7 @@ FL_API int fl_release_by_token(struct fl_client *client, const char *session_id,
 /* Closes a session of the same owner: releases its locks and cancels its waits. */
 FL_API int fl_close_session(struct fl_client *client, const char *session_id,
                             struct fl_error_info *error);
-/* Transfers the leadership to a voter. `node_id` 0: to the one that keeps up best. Succeeds if the
+/* Transfers the leadership to a voter. `node_id` 0: to the fittest voter. Succeeds if the
  * node is the leader already. */
 FL_API int fl_transfer_leader(struct fl_client *client, uint64_t node_id,
                               struct fl_error_info *error);
