@@ -22,6 +22,7 @@
 struct fl_http_server {
     struct fl_loop *loop;
     struct fl_conn_listener *listener;
+    unsigned port; /* a server that drains has no listener to ask */
     struct fl_tls_terms tls;
     void (*handle)(void *ctx, struct fl_http_exchange *x);
     void *ctx;
@@ -816,13 +817,14 @@ int fl_http_server_new(struct fl_loop *loop, const struct fl_http_config *config
         server->tls.plain_answer_len = sizeof plain_answer - 1;
         fl_conn_listener_use_tls(server->listener, &server->tls);
     }
+    server->port = fl_conn_listener_port(server->listener);
     *ret_server = server;
     return FL_OK;
 }
 
 unsigned fl_http_server_port(const struct fl_http_server *server)
 {
-    return fl_conn_listener_port(server->listener);
+    return server->port;
 }
 
 void fl_http_server_stats(const struct fl_http_server *server,

@@ -22,6 +22,7 @@ struct fl_rpc_server {
     struct fl_loop *loop;
     struct fl_rpc_server_config config;
     struct fl_conn_listener *listener;
+    unsigned port; /* a server that drains has no listener to ask */
     struct fl_tls_terms tls;
     nghttp2_session_callbacks *callbacks;
     const struct fl_rpc_method **methods; /* owned array, sorted by path */
@@ -1247,6 +1248,7 @@ int fl_rpc_server_new(struct fl_loop *loop, const struct fl_rpc_server_config *c
         s->tls.protocol = "h2";
         fl_conn_listener_use_tls(s->listener, &s->tls);
     }
+    s->port = fl_conn_listener_port(s->listener);
     *ret_server = s;
     return FL_OK;
 }
@@ -1266,7 +1268,7 @@ void fl_rpc_server_set_cluster(struct fl_rpc_server *s, const struct fl_lineage 
 
 unsigned fl_rpc_server_port(const struct fl_rpc_server *s)
 {
-    return fl_conn_listener_port(s->listener);
+    return s->port;
 }
 
 /* The first GOAWAY closes nothing, so that requests in flight are still served. The final one

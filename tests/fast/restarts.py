@@ -1,5 +1,7 @@
 """Fast locks of stream, unary and direct clients outlast restarts and upgrades, and end with their sessions."""
 import contextlib
+import select
+import subprocess
 import time
 import unittest
 
@@ -8,7 +10,7 @@ import grpc
 from cluster.gateway.fast_tier import FAST
 from fast.actor import LOCK, Actor
 from releases import released
-from rig import Bed, DAEMON, PATIENCE, Proxy, Redis, free_address, metrics, wait_for
+from rig import Bed, DAEMON, PATIENCE, Process, Proxy, Redis, TOOL, free_address, metrics, wait_for
 from rig.calls import Stub, error_of
 from rig.sessions import Session, now
 
@@ -249,6 +251,21 @@ class OneRedis(Holders):
                      "the metric to follow")
         time.sleep(4)  # the leader ignores a report for 3 s
         self.assertFalse(warns())
+
+    def test_a_gateway_stops_cleanly_while_a_paused_client_delays_it(self):
+        """Meanwhile, it still reports its Redis to the leader, under a name that contains its port."""
+        bed = self.enterContext(Bed(nodes=1, options=["--redis", self.redis.address]))
+        gateway = self.enterContext(bed.gateway(*bed.options))
+        client = self.enterContext(Process(TOOL, "watch", "L", "--endpoints", gateway.grpc, stdout=subprocess.PIPE))
+
+        def sees_an_event():
+            bed.tool("run", "L", "--", "true")
+            return select.select([client.stdout], [], [], 0)[0]
+
+        wait_for(sees_an_event, "the client to watch")
+        client.stop()
+        gateway.terminate()
+        self.assertEqual(gateway.wait(PATIENCE), 0)
 
     def test_new_servers_grant_only_after_the_leases_on_the_old_ones(self):
         bed = self.enterContext(Bed(nodes=1, options=["--redis", self.redis.address]))
