@@ -124,7 +124,7 @@ func (l *Lock) Check(need time.Duration) error {
 	return l.record.refuse(lockLost("%s is no longer held", l.name))
 }
 
-// Lost returns a channel that is closed when the lock is lost. Check then returns the cause.
+// Lost returns a channel that is closed when the lock is lost. [Lock.Check] then returns the cause.
 func (l *Lock) Lost() <-chan struct{} { return l.lost }
 
 // Progress tells the client that the work is still advancing, which restarts the [MaxHold] timer.

@@ -444,8 +444,8 @@ static const struct row rows[] = {
      "ID of the cluster that this node belongs to. The node then never creates a new cluster, and "
      "refuses to start with another cluster's data"},
     {"require-placement", set_flag, AT(require_placement), 0, 0, FLAG, NULL, "no", "yes or no",
-     "grant no strict locks until this cluster has a placement table. Set this if several clusters "
-     "form one service"},
+     "refuse strict locks until this cluster has a placement table, which says which cluster "
+     "grants which lock names. Set this if several clusters form one service"},
     {"confirm-placement", set_flag, AT(confirm_placement), 0, 0, FLAG, NULL, "no", "yes or no",
      "if several clusters form one service, keep a replaced cluster from granting locks when it "
      "comes back. At startup, the node asks the other clusters whether its cluster was replaced, "

@@ -78,10 +78,9 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
     if (is_copy && fl_machine_placement(source->machine) != NULL &&
         may_be_mistaken(restore, source)) {
         snprintf(why, WHY_BYTES,
-                 "this backup comes from a cluster that was not named \"%.100s\": check the backup "
-                 "and --cluster. Restoring under a different name creates a test copy, which would "
-                 "grant the same locks as your other clusters. If you want a test copy, give it an "
-                 "unused name and address; nothing was changed",
+                 "the cluster in this backup was not named \"%.100s\". To restore that cluster, "
+                 "pass its name as --cluster. To make a test copy, give it an unused name and "
+                 "address, or clients could mistake it for a real cluster; nothing was changed",
                  restore->cluster);
         return FL_E_INVALID;
     }

@@ -41,13 +41,13 @@ public final class SpringFence {
     private SpringFence() {}
 
     /**
-     * Claims the lock's token in Spring's current transaction. With JPA, this clears the persistence context, unless
-     * the transaction has already claimed the same lock.
+     * Records the lock's token in Spring's current transaction, so that the database rejects earlier holders of the
+     * lock. With JPA, the first call for each lock in a transaction also clears the persistence context.
      *
      * @throws dev.fencelock.LockLost if the lock is lost, or the database has seen a higher token
      * @throws FenceException         with the reason NO_TRANSACTION outside a transaction, PENDING_CHANGES if an
-     *                                entity has unsaved changes, or CANNOT_WATCH if lost changes cannot be detected
-     *                                with your version of Hibernate
+     *                                entity has unsaved changes, or CANNOT_WATCH if your version of Hibernate does not
+     *                                let Fencelock detect changes to detached entities
      */
     public static void fence(Lock lock) {
         fence(Fence.of(required(lock, "lock")));
