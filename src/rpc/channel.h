@@ -67,7 +67,7 @@ struct fl_rpc_call_handler {
      * as long as for a connection. 0: leaves a silent server after 15 s. */
     unsigned probe_ms;
     /* The caller repeats the call if its connection ends. If all calls do, a quick connection to
-     * the only endpoint is replaced after less than a second of silence. */
+     * the only endpoint can be replaced after less than a second of silence. */
     bool is_repeatable;
 };
 

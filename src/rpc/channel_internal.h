@@ -49,6 +49,7 @@ struct link {
     unsigned idle_ms;                  /* before a probe */
     struct link *probes_for;           /* it exists only to send the probe of that link; NULL: no */
     struct fl_rpc_client_call *prober; /* waits for on_alive; NULL: none */
+    bool is_rival;                     /* it replaces `probes_for` if it answers first */
     uint64_t probe_at_ms;
     uint64_t asked_ms;    /* of the call or probe that awaits an answer, if is_probe_early */
     unsigned patience_ms; /* before an early probe */

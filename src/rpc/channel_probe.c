@@ -29,9 +29,36 @@ static void send_ping(struct link *link)
 /* The server is not frozen. A ping shows whether the connection to it works, too. */
 static void end_probe_for_other(struct link *link)
 {
-    if (link->probes_for != NULL)
+    if (link->probes_for != NULL && !link->is_rival)
         send_ping(link->probes_for);
     link->probes_for = NULL;
+    link->is_rival = false;
+}
+
+/* NULL: it has none. */
+static struct link *rival_of(const struct link *link)
+{
+    FL_LIST_EACH(at, &link->channel->links)
+    {
+        struct link *other = FL_CONTAINER_OF(at, struct link, link);
+
+        if (other->is_rival && other->probes_for == link)
+            return other;
+    }
+    return NULL;
+}
+
+/* Of a silent link and its rival, keeps the one that has answered first. */
+static void end_race(struct link *winner)
+{
+    struct link *loser = winner->is_rival ? winner->probes_for : rival_of(winner);
+
+    if (loser == NULL)
+        return;
+    end_probe_for_other(winner->is_rival ? winner : loser);
+    if (winner->channel->current == loser)
+        winner->channel->current = winner;
+    fl_rpc_link__close(loser, SILENT);
 }
 
 static void measure_round_trip(struct link *link)
@@ -51,8 +78,10 @@ void fl_rpc_probe__note_alive(struct link *link)
     link->prober = NULL;
     if (prober != NULL)
         prober->handler->on_alive(prober, prober->ctx);
-    if (link->is_ready)
+    if (link->is_ready) {
+        end_race(link);
         end_probe_for_other(link);
+    }
     if (link->is_probe_early && link->channel->endpoints.n == 1)
         measure_round_trip(link);
     link->probe = PROBE_NONE;
@@ -93,15 +122,19 @@ static bool are_calls_repeatable(const struct link *link)
     return true;
 }
 
+/* Lets an early probe end as late as on a new connection. */
+static unsigned full_timeout_ms(const struct link *link)
+{
+    return PATIENCE_MS_MAX - link->patience_ms + link->channel->config.connect_timeout_ms;
+}
+
 static unsigned probe_timeout_ms(const struct link *link)
 {
     unsigned connect_ms = link->channel->config.connect_timeout_ms;
 
     if (!link->is_probe_early)
         return link->idle_ms < KEEPALIVE_MS ? connect_ms : KEEPALIVE_TIMEOUT_MS;
-    if (are_calls_repeatable(link))
-        return 2 * link->patience_ms;
-    return PATIENCE_MS_MAX - link->patience_ms + connect_ms; /* as on a new connection */
+    return are_calls_repeatable(link) ? 2 * link->patience_ms : full_timeout_ms(link);
 }
 
 void fl_rpc_probe__expect_answer(struct link *link, const struct fl_rpc_call_handler *handler)
@@ -191,6 +224,38 @@ static void replace_silent_link(struct link *link, uint64_t now_ms)
     fl_conn_mark(link->conn);
 }
 
+static void start_rival(struct link *link)
+{
+    struct fl_rpc_channel *ch = link->channel;
+    struct link *rival;
+
+    ch->rounds++;
+    rival = fl_rpc_link__new(ch, ch->endpoints.all[0]);
+    if (rival == NULL)
+        return;
+    rival->probes_for = link;
+    rival->is_rival = true;
+}
+
+/* The path to the only endpoint may just have become slow, and then a new connection is no better.
+ * So the link stays in use, unless a new one answers a later probe first. */
+static void race_silent_link(struct link *link, uint64_t now_ms)
+{
+    uint64_t again_ms = now_ms + link->channel->config.connect_timeout_ms;
+    uint64_t until_ms =
+        link->asked_ms + (link->idle_ms < KEEPALIVE_MS ? full_timeout_ms(link)
+                                                       : KEEPALIVE_MS + KEEPALIVE_TIMEOUT_MS);
+
+    if (now_ms >= until_ms) {
+        replace_silent_link(link, now_ms);
+        return;
+    }
+    /* Without a free stream, the link's own probe takes longer than that of a rival. */
+    if (rival_of(link) == NULL && has_free_stream(link))
+        start_rival(link);
+    fl_rpc_probe__watch(link, again_ms < until_ms ? again_ms : until_ms);
+}
+
 static void begin_probe(struct link *link, uint64_t now_ms)
 {
     link->idle_ms = KEEPALIVE_MS;
@@ -216,7 +281,10 @@ static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
     } else if (link->probe == PROBE_OVERDUE) {
         fl_rpc_link__close(link, SILENT);
     } else if (link->probe == PROBE_OPEN) {
-        replace_silent_link(link, now_ms);
+        if (link->is_probe_early && link->channel->endpoints.n == 1)
+            race_silent_link(link, now_ms);
+        else
+            replace_silent_link(link, now_ms);
     } else if (now_ms < link->probe_at_ms) {
         fl_rpc_probe__watch(link, link->probe_at_ms);
     } else if (fl_list_is_empty(&link->calls) && !link->is_probe_early) {

@@ -12,6 +12,7 @@ from rig import Haproxy, Nginx, Proxy, Site, free_ports, wait_for
 
 REQUESTS_BEFORE_GOAWAY = 5
 AFTER_EARLY_PROBE_S = 1.5
+AFTER_RECONNECT_S = 3
 HOUR_MS = 3_600_000
 BEFORE_IDLE_PROBE_MS = 10_000
 
@@ -56,6 +57,19 @@ class Frozen(Case):
         client("describe", name="second").ok()
         path.freeze()
         lease("release").ok()
+
+    def test_with_one_address_a_connection_that_turns_slow_stays_while_no_new_one_answers(self):
+        site = Site(self).create()
+        slow, mute = (self.enterContext(Proxy(site.grpc)) for _ in range(2))
+        mute.holds_requests = True  # the server's greeting still arrives
+        path = self.enterContext(Proxy(slow.endpoint))
+        client = self.client(path.endpoint, ttl=HOUR_MS)
+        client("acquire", name="first", lease=HOUR_MS, wait=HOUR_MS).ok()
+        client("describe", name="first").ok()
+        path.target, slow.delay_s = mute.endpoint, AFTER_RECONNECT_S
+        client("describe", name="first").ok()
+        slow.delay_s = 0
+        client("acquire", name="second", lease=HOUR_MS, wait=0).ok()
 
     def test_a_slow_connection_is_not_replaced_for_each_call(self):
         site = Site(self).create()

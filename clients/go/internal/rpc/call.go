@@ -46,7 +46,7 @@ func Stream[T any](ctx context.Context, l *Link, method string, request any, rec
 		defer l.acquires.Add(-1)
 	}
 	patience := l.patienceFor(request)
-	silence := time.AfterFunc(patience, func() { l.closeIfSilent(2 * patience) })
+	silence := time.AfterFunc(patience, func() { l.closeIfSilent(patience) })
 	defer silence.Stop()
 	err := l.exchange(ctx, method, request, func(data []byte) error {
 		silence.Stop()

@@ -79,7 +79,7 @@ func (l *Link) keepProbing() {
 	for idle := time.Duration(0); clock.Sleep(l.ctx, waitProbeInterval, nil); {
 		if idle += waitProbeInterval; idle >= probeInterval || l.acquires.Load() != 0 {
 			idle = 0
-			l.closeIfSilent(connectTimeout)
+			l.closeIfSilent(patienceMax)
 		}
 	}
 }
@@ -142,22 +142,23 @@ func (l *Link) patienceFor(request any) time.Duration {
 	return clock.Min(clock.Max(patienceRoundTrips*time.Duration(l.roundTrip.Load()), patienceMin), patienceMax)
 }
 
-// closeIfSilent tries another link if the probe has no answer after `timeout`.
-func (l *Link) closeIfSilent(timeout time.Duration) {
+// closeIfSilent tries another link if the probe has no answer after twice `patience`. A short patience does not
+// close the link any sooner unless the other one answers, because the path may just have become slow.
+func (l *Link) closeIfSilent(patience time.Duration) {
 	if l.calls.Load() == 0 || l.isProbing.Swap(true) {
 		return
 	}
 	defer l.isProbing.Store(false)
 	defer l.isSilent.Store(false)
 	reads, result := l.reads.Load(), make(chan error)
-	ctx, endProbe := context.WithTimeout(l.ctx, l.channel.stallMax())
+	ctx, endProbe := context.WithTimeout(l.ctx, patienceMax-patience+l.channel.stallMax())
 	defer endProbe()
 	go func() {
 		err := l.Probe(ctx)
 		endProbe()
 		result <- err
 	}()
-	for ; clock.Sleep(ctx, timeout, nil); timeout = connectTimeout {
+	for timeout := 2 * patience; clock.Sleep(ctx, timeout, nil); timeout = connectTimeout {
 		if l.reads.Load() != reads || l.anotherAnswers(ctx) {
 			endProbe()
 		}
