@@ -12,6 +12,7 @@
 #include "daemon/certificates.h"
 #include "daemon/option_row.h"
 #include "daemon/process.h"
+#include "daemon/reload.h"
 #include "daemon/settings.h"
 #include "recovery/commands.h"
 #include "recovery/convert/convert.h"
@@ -43,6 +44,7 @@ static int serve(struct fl_settings *settings, const struct fl_option_sources *s
         fl_error("daemon", "%s", fault.text);
         return EXIT_FAILURE;
     }
+    fl_reload_defer();
     return fl_process_run(settings, sources);
 }
 

@@ -199,6 +199,20 @@ static void on_signal(uv_signal_t *handle, int number)
     on_timer(&reload->timer);
 }
 
+static void mask_signal(int how)
+{
+    sigset_t set;
+
+    sigemptyset(&set);
+    sigaddset(&set, SIGHUP);
+    pthread_sigmask(how, &set, NULL);
+}
+
+void fl_reload_defer(void)
+{
+    mask_signal(SIG_BLOCK);
+}
+
 void fl_reload_start(struct fl_reload *reload, struct fl_loop *loop, struct fl_unapplied *unapplied)
 {
     reload->unapplied = unapplied;
@@ -207,12 +221,14 @@ void fl_reload_start(struct fl_reload *reload, struct fl_loop *loop, struct fl_u
     FL_REQUIRE(uv_timer_init(fl_loop_uv(loop), &reload->timer) == 0);
     reload->signal.data = reload->timer.data = reload->work.data = reload;
     FL_REQUIRE(uv_signal_start(&reload->signal, on_signal, SIGHUP) == 0);
+    mask_signal(SIG_UNBLOCK);
     FL_REQUIRE(uv_timer_start(&reload->timer, on_timer, LOOK_MS, LOOK_MS) == 0);
 }
 
 void fl_reload_stop(struct fl_reload *reload)
 {
     uv_close((uv_handle_t *)&reload->signal, NULL);
+    signal(SIGHUP, SIG_IGN); /* libuv has restored the default, which ends the process */
     uv_close((uv_handle_t *)&reload->timer, NULL);
     if (!reload->is_looking)
         release(reload);

@@ -39,6 +39,8 @@ struct fl_reload {
     } look;
 };
 
+/* Makes a SIGHUP wait for fl_reload_start(). Call it before any thread is started. */
+void fl_reload_defer(void);
 /* Set the first four fields first. Keeps `unapplied` up to date. */
 void fl_reload_start(struct fl_reload *reload, struct fl_loop *loop,
                      struct fl_unapplied *unapplied);

@@ -41,6 +41,24 @@ class Forming(unittest.TestCase):
         self.assertTrue(ignored >> signal.SIGPIPE - 1 & 1)
 
 
+class Rollout(unittest.TestCase):
+    def test_sighup_ends_no_node_that_starts_or_stops(self):
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        peer, port = f"127.0.0.1:{free_port()}", free_port()
+        daemon = self.enterContext(Daemon("--node-id=1", "--dir", directory, "--bootstrap", f"--peer=1={peer}",
+                                          "--peer-listen", peer, "--listen", f"127.0.0.1:{port}"))
+        while not os.listdir(directory) and daemon.poll() is None:
+            time.sleep(0.001)
+        daemon.send_signal(signal.SIGHUP)
+        daemon.await_ready()
+        with socket.create_connection(("127.0.0.1", port), PATIENCE) as silent:  # it prolongs the stop
+            silent.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
+            silent.recv(1)
+            daemon.terminate()
+            daemon.await_log("stopping").send_signal(signal.SIGHUP)
+            self.assertEqual(daemon.wait(PATIENCE), 0)
+
+
 class Settings(unittest.TestCase):
     def setUp(self):
         self.path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "fencelock.conf")
