@@ -981,6 +981,13 @@ int fl_engine_transfer(struct fl_engine *e, uint64_t now_ms, uint64_t id)
     return FL_OK;
 }
 
+void fl_engine_limit_transfer(struct fl_engine *e, uint64_t within_ms)
+{
+    uint64_t usual_ms = TRANSFER_TIMEOUTS * (uint64_t)e->raft.election_timeout;
+
+    e->transfer_until = e->now_ms + (within_ms < usual_ms ? within_ms : usual_ms);
+}
+
 uint64_t fl_engine_successor(const struct fl_engine *e)
 {
     if (!fl_engine__leads(e))

@@ -147,6 +147,9 @@ int fl_engine_remove(struct fl_engine *engine, uint64_t now_ms, uint64_t id);
 /* Transfers leadership, once the server has the whole log. A transfer to this server does nothing.
  * FL_E_NOT_FOUND: `id` is 0, or no member. FL_E_TIMEOUT: the server is silent. */
 int fl_engine_transfer(struct fl_engine *engine, uint64_t now_ms, uint64_t id);
+/* Cancels the running transfer if its election has not been requested within this time from now.
+ * Replaces an earlier limit. UINT64_MAX: the usual one, which is also the maximum. */
+void fl_engine_limit_transfer(struct fl_engine *engine, uint64_t within_ms);
 /* The target of the running transfer; 0: none. */
 uint64_t fl_engine_successor(const struct fl_engine *engine);
 

@@ -9,7 +9,8 @@
 /* A transfer is an outage of three syncs. It is not worth that unless the successor's disk is this
  * many times faster than one that hangs. */
 #define SUCCESSOR_SPEEDUP 4
-/* A voter that is slower than this may soon find that its own disk hangs, and hand over again. */
+/* With slower voters, an election can outlast the sessions of holders. Such a voter may also soon
+ * find that its own disk hangs, and hand over again. */
 #define STEADY_DELAY_MS 500
 /* The last leader may be the only fit voter. It gets this long to stop, or to be removed. */
 #define DEPARTURE_MS 5000
@@ -48,6 +49,8 @@ static bool relieves(struct fl_hand_over hand_over, const struct fl_voter_health
 {
     if (leader->disk_hangs && best->delay_ms < hand_over.hang_ms / SUCCESSOR_SPEEDUP)
         return fl_fitness_of(best) < FL_UNFIT_LAGS;
+    if (leader->disk_hangs && !leader->is_disk_full)
+        return false;
     if (hand_over.is_majority_unfit && /* the hand-over gains no grants, so it can wait */
         (best->delay_ms >= STEADY_DELAY_MS || hand_over.led_ms < DEPARTURE_MS))
         return false;
@@ -77,6 +80,16 @@ uint64_t fl_fitness_choose(struct fl_hand_over hand_over, const struct fl_voter_
         if (best == NULL || is_better(&others[i], best))
             best = &others[i];
     return best != NULL && is_good_enough(hand_over, leader, best) ? best->id : 0;
+}
+
+/* A leader that only lacks memory can serve its holders indefinitely, so it risks no slow election.
+ * `delay_ms` cannot rule one out: it is old in an idle cluster, and describes only one voter. */
+uint64_t fl_fitness_time_limit_ms(struct fl_hand_over hand_over,
+                                  const struct fl_voter_health *leader)
+{
+    if (hand_over.cause != FL_HAND_OVER_UNFIT || leader->disk_hangs)
+        return UINT64_MAX;
+    return leader->is_disk_full && !hand_over.is_majority_unfit ? UINT64_MAX : STEADY_DELAY_MS;
 }
 
 int fl_fitness_check(const struct fl_voter_health *leader, const struct fl_voter_health *named)

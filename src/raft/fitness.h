@@ -45,6 +45,11 @@ enum fl_fitness fl_fitness_of(const struct fl_voter_health *voter);
 uint64_t fl_fitness_choose(struct fl_hand_over hand_over, const struct fl_voter_health *leader,
                            const struct fl_voter_health *others, unsigned n);
 
+/* The hand-over is cancelled unless the successor and a majority store a new entry in this time.
+ * UINT64_MAX: only the engine's limit applies. */
+uint64_t fl_fitness_time_limit_ms(struct fl_hand_over hand_over,
+                                  const struct fl_voter_health *leader);
+
 /* Whether an operator may name this successor. One that only lags may still catch up. The errors
  * are those of `transfer` in node/node.h. */
 int fl_fitness_check(const struct fl_voter_health *leader, const struct fl_voter_health *named);

@@ -591,6 +591,7 @@ void fl_member_stop(struct fl_member *m, uint64_t now_ms)
     m->now_ms = now_ms;
     m->is_stopping = true;
     m->stop_deadline_ms = now_ms + TRANSFER_MAX_MS;
+    fl_engine_limit_transfer(m->engine, UINT64_MAX); /* a slow successor is now better than none */
     if (leads(m) && fl_engine_successor(m->engine) == 0 &&
         fl_membership_hand_over(&m->membership, now_ms,
                                 (struct fl_hand_over){.cause = FL_HAND_OVER_LEAVING}) < 0)

@@ -107,13 +107,17 @@ int fl_membership_hand_over(struct fl_membership *ms, uint64_t now_ms,
     struct fl_member_list list = fl_member_list_of(ms->engine);
     struct fl_voter_health leader, others[FL_MEMBERS_MAX] = {0};
     unsigned n = 0;
+    int r;
 
     ms->now_ms = now_ms;
     leader = health_of(ms, ms->server);
     for (unsigned i = 0; i < list.n; i++)
         if (list.at[i].role == FL_MEMBER_VOTER && list.at[i].id != ms->server)
             others[n++] = health_of_successor(ms, list.at[i].id);
-    return fl_engine_transfer(ms->engine, now_ms, fl_fitness_choose(hand_over, &leader, others, n));
+    r = fl_engine_transfer(ms->engine, now_ms, fl_fitness_choose(hand_over, &leader, others, n));
+    if (r == FL_OK)
+        fl_engine_limit_transfer(ms->engine, fl_fitness_time_limit_ms(hand_over, &leader));
+    return r;
 }
 
 int fl_membership_check_successor(struct fl_membership *ms, uint64_t now_ms, uint64_t server)

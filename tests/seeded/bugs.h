@@ -338,6 +338,7 @@
     X(MEMBER_TRUSTS_IDLE_DISK, "a disk with nothing to write hangs unnoticed")                     \
     X(MEMBER_KEEPS_FIRST_GOAL, "a node is ready with what was committed long ago")                 \
     X(MEMBER_TRANSFERS_TO_BAD_DISK, "an operator's transfer goes to a voter that cannot write")    \
+    X(FITNESS_RISKS_SLOW_ELECTION, "a leader that is short of memory hands over to slow disks")    \
     X(FITNESS_SHORT_LEADER_STAYS, "a leader that is short of memory refuses all locks (V3)")       \
     X(FITNESS_CIRCLES, "unfit voters pass the leadership around")                                  \
     X(FITNESS_ONLY_BY_SPEED, "the fastest voter is the successor, however unfit")                  \

@@ -93,6 +93,7 @@ static const struct elsewhere {
     ELSEWHERE(GATEWAY_WATCH_REPEATS, "unit/test_gateway_stream_bugs", "nobody watches here"),
     ELSEWHERE(GATEWAY_WATCH_FORGETS_SKIP, "unit/test_gateway_stream_bugs", "nobody watches here"),
     ELSEWHERE(GATEWAY_WATCH_IGNORES_RULES, "unit/test_gateway_stream_bugs", "nobody watches here"),
+    ELSEWHERE(FITNESS_RISKS_SLOW_ELECTION, "sim/region/museum", "it needs three faults at once"),
     ELSEWHERE(FITNESS_CIRCLES, "sim/region/museum", "a majority is seldom unfit here"),
     ELSEWHERE(FITNESS_ONLY_BY_SPEED, "sim/region/museum", "a transfer may fail here"),
     ELSEWHERE(FITNESS_NO_LAST_RESORT, "sim/region/museum", "a transfer may fail here"),

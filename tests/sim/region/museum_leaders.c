@@ -24,6 +24,28 @@ static void a_leader_that_is_short_of_memory_hands_over(void)
     the_end();
 }
 
+/* The cluster is idle, so no client's entry shows that the disks slow down, or that they recover. */
+static void a_leader_that_is_short_of_memory_waits_for_fast_disks(void)
+{
+    struct replica *first;
+    uint64_t term;
+
+    ann_holds(3);
+    first = leader();
+    term = first->term;
+    for (unsigned i = 1; i <= 3; i++)
+        region->replicas[i].sync_us = i != first->id ? 1200 * MS : 0;
+    first->lacks_memory = true;
+    after(20000);
+    assert_int_equal(first->term, term);
+    for (unsigned i = 1; i <= 3; i++)
+        region->replicas[i].sync_us = 0;
+    after(12000);
+    assert_ptr_not_equal(leader(), first);
+    assert_true(holds(ANN));
+    the_end();
+}
+
 static void the_only_fit_voter_takes_over(void)
 {
     struct replica *fit;
@@ -123,6 +145,7 @@ static void a_leader_whose_disk_hangs_hands_over_to_a_voter_without_memory(void)
 
 const struct exhibit museum_leaders[] = {
     EXHIBIT(a_leader_that_is_short_of_memory_hands_over, FITNESS_SHORT_LEADER_STAYS),
+    EXHIBIT(a_leader_that_is_short_of_memory_waits_for_fast_disks, FITNESS_RISKS_SLOW_ELECTION),
     EXHIBIT(the_only_fit_voter_takes_over, FITNESS_SHORT_LEADER_STAYS),
     EXHIBIT(leadership_does_not_circle_among_unfit_voters, FITNESS_CIRCLES),
     EXHIBIT(an_operators_transfer_avoids_a_voter_that_is_short_of_memory, FITNESS_ONLY_BY_SPEED),

@@ -67,6 +67,25 @@ TEST(a_hand_over_that_gains_no_grants_waits_and_needs_a_fast_voter)
     assert_string_equal(successors(hopeless, 'm'), "+");
 }
 
+TEST(only_a_hand_over_that_can_wait_has_a_time_limit)
+{
+    struct fl_hand_over hopeless = {.cause = FL_HAND_OVER_UNFIT, .is_majority_unfit = true};
+    struct fl_voter_health short_of_memory = voter('m'), full = voter('f'), hanging = voter('h');
+
+    assert_int_equal(fl_fitness_time_limit_ms(automatic, &short_of_memory), 500);
+    assert_int_equal(fl_fitness_time_limit_ms(hopeless, &full), 500);
+    assert_int_equal(fl_fitness_time_limit_ms(automatic, &full), UINT64_MAX);
+    assert_int_equal(fl_fitness_time_limit_ms(hopeless, &hanging), UINT64_MAX);
+    assert_int_equal(fl_fitness_time_limit_ms(leaving, &short_of_memory), UINT64_MAX);
+}
+
+TEST(a_lack_of_memory_does_not_send_a_hanging_leader_to_a_slow_voter)
+{
+    struct fl_voter_health leader = {.disk_hangs = true, .lacks_memory = true}, slow = voter('d');
+
+    assert_int_equal(fl_fitness_choose(automatic, &leader, &slow, 1), 0);
+}
+
 TEST(lag_alone_starts_no_hand_over)
 {
     assert_string_equal(successors(automatic, 'l'), "");
