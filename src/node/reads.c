@@ -488,7 +488,8 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
     status.node_id = node->config.node_id;
     status.leader_id = node->leader_id;
     status.term = node->term;
-    status.format_level = fl_node__level(node);
+    if (status.format_level < fl_node__level(node))
+        status.format_level = fl_node__level(node);
     status.format_level_max = fl_format_level;
     status.applied_index = node->applied_index;
     status.state_hash = fl_machine_digest(node->machine);

@@ -1140,6 +1140,11 @@ uint64_t fl_engine_applied_index(const struct fl_engine *e)
     return e->applied;
 }
 
+const struct fl_entry *fl_engine_entry(const struct fl_engine *e, uint64_t index)
+{
+    return fl_engine_log_get(&e->log, index);
+}
+
 uint64_t fl_engine_last_index(const struct fl_engine *e)
 {
     return fl_engine_log_last(&e->log);

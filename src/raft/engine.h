@@ -177,6 +177,8 @@ uint64_t fl_engine_leader_heard_ms(const struct fl_engine *engine);
 bool fl_engine_term_is_applied(const struct fl_engine *engine);
 uint64_t fl_engine_applied_index(const struct fl_engine *engine);
 uint64_t fl_engine_last_index(const struct fl_engine *engine);
+/* Borrowed. NULL: the log does not contain this index. */
+const struct fl_entry *fl_engine_entry(const struct fl_engine *engine, uint64_t index);
 uint64_t fl_engine_stored_index(const struct fl_engine *engine); /* durable on this server */
 uint64_t fl_engine_match_index(const struct fl_engine *engine, uint64_t id); /* 0 if not leader */
 /* The current configuration. Returns the number of members; writes at most `max`. */

@@ -238,6 +238,24 @@ member_status(const struct fl_member *m, struct fl_arena *arena, const struct fl
     return member;
 }
 
+/* A node that restarts without a majority applies nothing, so only its log shows the format level
+ * of its data. 0: no batch waits for a commit. */
+static uint16_t uncommitted_level(const struct fl_engine *engine)
+{
+    for (uint64_t i = fl_engine_last_index(engine); i > fl_engine_commit_index(engine); i--) {
+        const struct fl_entry *entry = fl_engine_entry(engine, i);
+
+        if (entry == NULL) /* the rest is in a snapshot */
+            break;
+        if (entry->type == FL_ENTRY_COMMAND) {
+            struct fl_reader batch = fl_reader_from(entry->data, entry->len);
+
+            return fl_reader_u16(&batch); /* every level begins a batch with its number */
+        }
+    }
+    return 0;
+}
+
 static void node_fill_status(void *ctx, struct fl_arena *arena,
                              Fencelock__V1__StatusResponse__Node *status)
 {
@@ -251,6 +269,7 @@ static void node_fill_status(void *ctx, struct fl_arena *arena,
     status->last_index = fl_engine_last_index(m->engine);
     status->snapshot_index = fl_member__snapshot_index(m);
     status->version = m->version;
+    status->format_level = uncommitted_level(m->engine);
     status->expiries = fl_expiries_read(m->expiries, arena, &status->n_expiries);
     status->unapplied = fl_unapplied_read(m->unapplied, arena, &status->n_unapplied);
     fl_member__report_health(m, status);

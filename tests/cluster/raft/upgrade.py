@@ -1,5 +1,6 @@
 """Two releases in one cluster: this one, and one that knows a format level more (fencelockd-next). The new level is
 written only when all nodes know it, and an old node that meets it says so and ends."""
+import json
 import os
 import re
 import subprocess
@@ -16,7 +17,7 @@ NEXT = f"{BUILD}/tests/cluster/fencelockd-next"
 def level_by_runbook(bed):
     section = Path(ROOT, "docs/runbook.md").read_text().partition("## An upgrade stopped half-way")[2]
     env = dict(os.environ, PATH=f"{BIN}:{os.environ['PATH']}", FENCELOCK_ENDPOINTS=bed.endpoints())
-    return int(subprocess.check_output(["sh", "-c", re.search(r"\n    (.+)", section)[1]], env=env))
+    return json.loads(subprocess.check_output(["sh", "-c", re.search(r"\n    (.+)", section)[1]], env=env))
 
 
 def times_announced(bed, level):
@@ -69,6 +70,17 @@ class Upgrade(unittest.TestCase):
             bed.converged()
             self.assertFalse(session.is_lost())
             session.crash()
+
+    def test_a_restart_without_a_majority_does_not_lower_the_level(self):
+        with Bed(nodes=3) as bed:
+            wait_for(lambda: level_by_runbook(bed) == 5, "the level")
+            bed.tool("run", "a", "--", "true")
+            bed.converged()
+            bed.kill(1, 2, 3)
+            bed.start(1)
+            self.assertEqual(level_by_runbook(bed), "unknown")
+            nodes = json.loads(bed.tool("status", "--json", check=False).stdout)["nodes"]
+            self.assertEqual(max(node["format_level"] for node in nodes), 5)
 
     def test_a_node_that_cannot_read_the_log_is_not_added(self):
         bed = Bed(nodes=3)
