@@ -31,6 +31,8 @@ struct kind {
 #define ONE_OF_SEVERAL                                                                             \
     " If this cluster is one of several in a service, set `require_placement` first."
 
+#define KEEP_OTHERS " Do not stop a healthy node."
+
 static const struct kind
     no_node = {"NO_LEADER",
                "Start the nodes that are down, and check the network to their peer ports. If the "
@@ -82,13 +84,13 @@ static const struct kind
                    "room for a snapshot. Delete nothing in the data directory."},
     disk_hangs = {"DISK_HANGS", "Check the disk with `iostat -x 1` and `dmesg`."},
     memory_full = {"MEMORY_FULL",
-                   "Add memory, or find the client with the most locks: `fencelock sessions`."},
+                   "Add memory, or find the client with the most locks: `fencelock sessions`." KEEP_OTHERS},
     memory_too_small = {"MEMORY_FULL",
                         "Raise the node's memory limit, or free memory on its machine. Locks use "
-                        "little of it, so releasing them will not help."},
+                        "little of it, so releasing them will not help." KEEP_OTHERS},
     memory_of_leases =
         {"MEMORY_FULL",
-         "Add memory, or take fewer leases: each lease uses memory for ten minutes after its end."},
+         "Add memory, or take fewer leases: each lease uses memory for ten minutes after its end." KEEP_OTHERS},
     states_differ =
         {"STATES_DIFFER",
          "Start the nodes that are down. The node with the wrong state then stops itself."},
@@ -220,6 +222,7 @@ struct fl_quorum fl_quorum_of(const Node *node, const Status *answers)
         const Node *own = find_answer(answers, member);
         bool hangs = own != NULL ? own->disk_hangs : member->disk_hangs;
         bool is_full = own != NULL ? own->disk_full : member->disk_full;
+        bool lacks_memory = own != NULL && own->memory_full;
         bool lags = member->lagging || own_row(answers, member)->lagging;
 
         if (strcmp(member->role, "voter") != 0)
@@ -228,7 +231,7 @@ struct fl_quorum fl_quorum_of(const Node *node, const Status *answers)
         quorum.reachable += member->reachable != 0;
         quorum.lagging += member->reachable && lags;
         quorum.committing += member->reachable && !hangs && !lags;
-        quorum.up += member->reachable && !hangs && !lags && !is_full;
+        quorum.up += member->reachable && !hangs && !lags && !is_full && !lacks_memory;
     }
     quorum.majority = quorum.voters / 2 + 1;
     quorum.spare = (int)quorum.up - (int)quorum.majority;

@@ -34,11 +34,11 @@ struct fl_quorum {
     unsigned reachable;
     unsigned lagging;    /* reachable, and can vote, but far behind */
     unsigned committing; /* reachable, and neither lag nor hang: they store releases */
-    unsigned up;         /* those of them whose disk is not full either */
+    unsigned up;         /* those of them that also have disk space and memory */
     int spare;           /* voters that may still fail; negative: no majority is up */
 };
 /* As this node sees it. `answers` may be NULL. It adds what each node says of its own disk and lag,
- * which a `node` of an earlier release does not know. */
+ * which a `node` of an earlier release does not know, and of its memory. */
 struct fl_quorum fl_quorum_of(const Fencelock__V1__StatusResponse__Node *node,
                               const Fencelock__V1__StatusResponse *answers);
 

@@ -181,9 +181,9 @@ TEST_WITH(the_worst_problem_is_first_and_sets_the_level, struct rig *rig)
     expect_verdict(rig, "ok; 5 of 5 voters; NO_RULES");
     rig->nodes[1]->memory_full = true;
     rig->nodes[2]->format_level_max = 2;
-    expect_verdict(rig, "warning; 5 of 5 voters; MEMORY_FULL; MIXED_VERSIONS; NO_RULES");
+    expect_verdict(rig, "warning; 4 of 5 voters; MEMORY_FULL; MIXED_VERSIONS; NO_RULES");
     rig->nodes[0]->refusal = "STATES_DIFFER";
-    expect_verdict(rig, "critical; 5 of 5 voters, but no new locks are granted; STATES_DIFFER; "
+    expect_verdict(rig, "critical; 4 of 5 voters, but no new locks are granted; STATES_DIFFER; "
                         "MEMORY_FULL; MIXED_VERSIONS; NO_RULES");
 }
 
@@ -195,6 +195,14 @@ static void expect_advice(struct rig *rig, const char *words)
     assert_int_not_equal(verdict->n_problems, 0);
     for (size_t i = 0; i < verdict->n_problems; i++)
         assert_non_null(strstr(verdict->problems[i]->next_step, words));
+}
+
+TEST_WITH(a_voter_that_is_short_of_memory_is_no_spare, struct rig *rig)
+{
+    rig->nodes[3]->memory_full = rig->nodes[4]->memory_full = true;
+    expect_verdict(
+        rig, "warning; 3 of 5 voters: the next failure stops locks; MEMORY_FULL; MEMORY_FULL");
+    expect_advice(rig, "Do not stop a healthy node");
 }
 
 TEST_WITH(the_advice_for_a_full_memory_depends_on_what_fills_it, struct rig *rig)
