@@ -83,14 +83,14 @@ static const struct kind
                    "The node's log keeps growing until this is repaired. Check that its disk has "
                    "room for a snapshot. Delete nothing in the data directory."},
     disk_hangs = {"DISK_HANGS", "Check the disk with `iostat -x 1` and `dmesg`."},
-    memory_full = {"MEMORY_FULL",
-                   "Add memory, or find the client with the most locks: `fencelock sessions`." KEEP_OTHERS},
+    memory_full =
+        {"MEMORY_FULL",
+         "Add memory, or find the client with the most locks: `fencelock sessions`." KEEP_OTHERS},
     memory_too_small = {"MEMORY_FULL",
                         "Raise the node's memory limit, or free memory on its machine. Locks use "
                         "little of it, so releasing them will not help." KEEP_OTHERS},
-    memory_of_leases =
-        {"MEMORY_FULL",
-         "Add memory, or take fewer leases: each lease uses memory for ten minutes after its end." KEEP_OTHERS},
+    memory_of_leases = {"MEMORY_FULL", "Add memory, or take fewer leases: each lease uses memory "
+                                       "for ten minutes after its end." KEEP_OTHERS},
     states_differ =
         {"STATES_DIFFER",
          "Start the nodes that are down. The node with the wrong state then stops itself."},
@@ -536,7 +536,7 @@ static void review_node(struct review *r, const Node *node)
     else if (snapshot_error != NULL)
         add_problem(r, WARNING, &no_snapshot,
                     text_of(r, "%s cannot write a snapshot (%s)", who, snapshot_error));
-    if (node->disk_hangs)
+    if (node->disk_hangs && !node->disk_full) /* a write also waits while there is no space */
         add_problem(r, WARNING, &disk_hangs, text_of(r, "the disk of %s hangs", who));
     if (node->memory_full)
         add_problem(r, WARNING, memory_shortage_of(node), text_of(r, "%s is short of memory", who));
@@ -580,13 +580,27 @@ static void add_refusal(struct review *r, const struct kind *kind, const char *w
     add_problem(r, CRITICAL, kind, why);
 }
 
+static bool only_full_disks_hang(const Status *status)
+{
+    unsigned hanging = 0, full = 0;
+
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        hanging += status->nodes[i]->disk_hangs != 0;
+        full += status->nodes[i]->disk_hangs && status->nodes[i]->disk_full;
+    }
+    return hanging != 0 && full == hanging;
+}
+
 /* Without a leader, the gateway's rules and table may be old, or not loaded yet. */
 static void review_leader(struct review *r)
 {
     const Node *leader = r->leader;
     struct fl_quorum quorum = fl_quorum_of(leader, r->status);
 
-    if (quorum.committing < quorum.majority)
+    if (quorum.committing < quorum.majority && quorum.lagging == 0 &&
+        only_full_disks_hang(r->status))
+        add_refusal(r, &disk_full, "too many voters have no space even for releases, or are down");
+    else if (quorum.committing < quorum.majority)
         add_refusal(r, quorum.lagging != 0 ? &node_lags : &disk_hangs,
                     quorum.lagging != 0 ? "too many voters lag, cannot write, or are down"
                                         : "too many voters have a disk that hangs, or are down");

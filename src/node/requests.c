@@ -668,6 +668,8 @@ static const char *transfer_fault(uint64_t node_id, int error)
     if (node_id == 0 && error == FL_E_NOT_FOUND)
         return "cannot be chosen: no other voter is fit to lead. See `fencelock status`";
     switch (error) {
+    case FL_E_NOT_FOUND:
+        return "is not a member: see `fencelock node ls`";
     case FL_E_TIMEOUT:
         return "does not answer the leader: start it, or choose another voter";
     case FL_E_NOSPACE:

@@ -157,29 +157,39 @@ static bool lacks_room_in_series(const struct writing *w)
     return w->keep != 0 && (w->error == ENOSPC || w->error == EDQUOT);
 }
 
-static bool cluster_answers(const struct cli_common *common)
+/* FL_E_NO_LEADER: a node answers, but no leader does. */
+static int reach_leader(const struct cli_common *common)
 {
     const struct fl_client_options options = {.timeout_ms = ANSWER_MS};
     struct fl_cluster_status *status = NULL;
     struct fl_client *client = NULL;
-    bool answers = fl_client_new(common->endpoints, &options, &client, NULL) == 0 &&
-                   fl_cluster_status(client, false, &status, NULL) == 0;
+    int r = fl_client_new(common->endpoints, &options, &client, NULL);
 
+    if (r == 0)
+        r = fl_cluster_status(client, true, &status, NULL);
+    if (r == 0 && cli_leader(status) == NULL)
+        r = FL_E_NO_LEADER;
     fl_cluster_status_free(status);
     fl_client_free(client);
-    return answers;
+    return r;
 }
 
 /* The library reports a call that takes too long as an unreachable cluster. */
 static int report_cluster_error(const struct writing *w, struct fl_error_info *error,
                                 uint64_t waited_ms)
 {
+    int leader = FL_E_UNREACHABLE;
     char timeout[32];
 
     if (strncmp(error->field, "backup", 6) == 0) /* no fault of an argument that the user gave */
         error->code = FL_E_INTERNAL;
     if (error->code == FL_E_UNREACHABLE && w->info.size == 0 &&
-        waited_ms >= w->common->timeout_ms / 2 && cluster_answers(w->common)) {
+        waited_ms >= w->common->timeout_ms / 2)
+        leader = reach_leader(w->common);
+    if (leader == FL_E_NO_LEADER) {
+        error->code = FL_E_NO_LEADER;
+        snprintf(error->message, sizeof error->message, "no leader can be reached");
+    } else if (leader == FL_OK) {
         error->code = FL_E_INTERNAL;
         snprintf(error->message, sizeof error->message,
                  "the cluster answers, but its leader has not written a snapshot within %s: raise "

@@ -258,10 +258,10 @@ static const char *left_of_addition(const struct node_command *o, const struct c
     const struct member_view *node = &view->node;
 
     if (!node->is_reachable || strcmp(node->address, o->address) != 0)
-        return "is not reachable, or cannot join yet. Check that it runs at the given address, "
-               "with this ID and an empty directory. If it does, check its log: a node of an old "
-               "cluster may still be contacting it. Another membership change may also be in "
-               "progress";
+        return "is not reachable, or cannot join yet. Check that the address is its peer port, "
+               "that it has this ID, and that its directory is empty, even if it was a member "
+               "before. The leader's log or its own names the cause, unless another membership "
+               "change is in progress";
     if (o->stays_standby && node->is_voter)
         return "is a voter";
     if (node->directories > 1 || (o->votes && !node->is_voter))

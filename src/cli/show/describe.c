@@ -1,6 +1,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <fencelock/inspect.h>
+
 #include "cli/cli.h"
 #include "cli/pool.h"
 
@@ -216,6 +218,15 @@ static void add_other_tier(const struct cli_common *common, const char *name,
             other, other);
 }
 
+static void note_missing_redis(const struct cli_common *common)
+{
+    bool has_redis;
+
+    if (fl_cluster_has_redis(common->client, &has_redis, NULL) == 0 && !has_redis)
+        cli_error("this cluster has no Redis, so requests for fast locks get strict locks: showing "
+                  "the strict lock");
+}
+
 static int describe(struct cli_common *common, int argc, char **argv)
 {
     uint32_t waiters_max = 10;
@@ -238,6 +249,8 @@ static int describe(struct cli_common *common, int argc, char **argv)
                                       &description, &error);
     if (r < 0)
         return cli_request_error(common, &error);
+    if (tier == FL_FAST && !common->json)
+        note_missing_redis(common);
     if (description->n_waiters > waiters_max)
         description->n_waiters = waiters_max;
     json = description_json(argv[optind], description);

@@ -119,6 +119,25 @@ class MistypedArguments(Case):
         self.assertEqual((error["field"], error["message"].split()[0]), ("min_hold_ms", "min_hold_ms"))
 
 
+class MissingParts(Case):
+    def test_a_transfer_to_an_unknown_node(self):
+        self.assertIn("is not a member", bed.tool("transfer-leader", "--to", "9", check=False).stderr)
+
+    def test_describe_says_that_it_shows_the_strict_lock_without_redis(self):
+        words = "describe", self.name, "--tier", "fast"
+        self.assertNotIn("no Redis", bed.tool(*words).stderr)
+        with Bed(1, options=SMALL) as plain:
+            self.assertIn("no Redis", plain.tool(*words).stderr)
+
+    def test_a_backup_without_a_leader_blames_no_disk(self):
+        with Bed(3, options=SMALL) as cluster:
+            survivor = cluster.leader() % 3 + 1
+            cluster.kill(*(i for i in cluster.nodes if i != survivor))
+            done = cluster.tool("backup", self.file, "--timeout", "500ms", ids=[survivor], check=False)
+            self.assertEqual(done.returncode, 69)
+            self.assertIn("A majority of the voters must be running", done.stderr)
+
+
 class FullDisk(Case):
     def assert_fails(self, program, *words):
         with self.subTest(words), open("/dev/full", "w") as full:

@@ -24,7 +24,8 @@ static void a_leader_that_is_short_of_memory_hands_over(void)
     the_end();
 }
 
-/* The cluster is idle, so no client's entry shows that the disks slow down, or that they recover. */
+/* The cluster is idle, so no client's entry shows that the disks slow down, or that they recover.
+ */
 static void a_leader_that_is_short_of_memory_waits_for_fast_disks(void)
 {
     struct replica *first;

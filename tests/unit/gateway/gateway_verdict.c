@@ -205,6 +205,14 @@ TEST_WITH(a_voter_that_is_short_of_memory_is_no_spare, struct rig *rig)
     expect_advice(rig, "Do not stop a healthy node");
 }
 
+TEST_WITH(a_write_that_waits_for_space_is_not_called_a_hang, struct rig *rig)
+{
+    for (size_t i = 0; i < NODES; i++) {
+        rig->nodes[i]->disk_full = rig->nodes[i]->disk_hangs = true;
+        expect_advice(rig, "Free space");
+    }
+}
+
 TEST_WITH(the_advice_for_a_full_memory_depends_on_what_fills_it, struct rig *rig)
 {
     rig->nodes[0]->memory_full = true;
