@@ -169,7 +169,9 @@ static int decode_block(struct pem_reader *reader, struct fl_str begin, BIO *blo
         return add_certificate(reader, PEM_read_bio_X509_AUX(block, NULL, NULL, ""));
     if (contains(begin, " X509 CRL-"))
         return add_revocation_list(reader, PEM_read_bio_X509_CRL(block, NULL, NULL, ""));
-    if (contains(begin, " PKCS7-") || contains(begin, " CMS-"))
+    if (contains(begin, " PKCS7-"))
+        return add_bundle(reader, PEM_read_bio_PKCS7(block, NULL, NULL, ""));
+    if (contains(begin, " CMS-"))
         return add_bundle(reader, PEM_ASN1_read_bio((d2i_of_void *)d2i_PKCS7, PEM_STRING_CMS, block,
                                                     NULL, NULL, ""));
     if (contains(begin, " PRIVATE KEY-"))
