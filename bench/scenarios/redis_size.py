@@ -18,7 +18,7 @@ def measure(run: Run) -> Figures:
     return with_cpu_per_lock(*play_runs(run))
 
 
-@scenario("bench", seconds=3, rounds=3, instances=1200, locks=300000, plain=False)
+@scenario("bench", seconds=3, rounds=3, instances=1200, locks=100000, plain=False)
 def redis_size(options: Namespace) -> None:
     """the CPU time of one Redis at several rates and at its peak, and for held fast locks"""
     with certificates(not options.plain, IDENTITIES) as certs, Redis(options.instances, certs) as redis:
