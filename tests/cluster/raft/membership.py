@@ -103,7 +103,7 @@ class Members(unittest.TestCase):
             nobody = bed.new_node()
             done = bed.tool("node", "add", address(bed, nobody), "--wait", "2s", *ends, check=False)
             self.assertNotEqual(done.returncode, 0)
-            self.assertIn("with this ID and an empty directory", done.stderr)
+            self.assertIn("has this ID, and that its directory is empty", done.stderr)
             self.assertNotIn(nobody, members(bed, [1]))
 
 
@@ -191,7 +191,7 @@ class Wiped(unittest.TestCase):
             bed.tool("node", "remove", str(victim), *ends)
             wait_for(lambda: "this node was removed from the cluster" in bed.log(victim), "the removed node to be told")
             done = bed.tool("node", "add", address(bed, victim), "--wait", "3s", *ends, check=False)
-            self.assertIn("with this ID and an empty directory", done.stderr)
+            self.assertIn("has this ID, and that its directory is empty", done.stderr)
             bed.kill(victim)
             bed.wipe(victim)
             bed.start(victim)
