@@ -191,7 +191,8 @@ class Outages(Rig):
         for bed in self.bed, other:
             bed.lock(1).SetPlacement(table=moving)
         self.open(1, "sessions")
-        self.expect("move-open", 1, "3 of 3 voters", "fencelock placement sync", (SURVIVES, "a move between clusters is unfinished"),
+        self.expect("move-open", 1, "3 of 3 voters", "fencelock placement sync",
+                    (SURVIVES, "a move between clusters is unfinished"),
                     main="these other clusters: us")
         for command in "sessions", "waits", "holds":
             self.assertIn("does not include cluster us", self.bed.tool(command).stderr)

@@ -291,7 +291,8 @@ class Kinds(unittest.TestCase):
         self.tool(*pool, "--take", "7", "--", "true", code=75, saying="; 6 of 8 permits are free\n")
         self.start(*pool, "--take", "8", "--wait", "1h", "--ttl", "2m", "--client-name", "big", "--", "true")
         self.await_waiters(1)
-        self.tool(*pool, "--", "true", code=75, saying="6 of 8 permits are free, and big is first in the queue, waiting for 8")
+        self.tool(*pool, "--", "true", code=75,
+                  saying="6 of 8 permits are free, and big is first in the queue, waiting for 8")
         self.tool("run", self.name, "--wait", "1h", "--", "true", code=70, saying="--wait does not help")
 
     def test_describe_shows_limits_where_they_differ(self):
@@ -504,7 +505,8 @@ class Kinds(unittest.TestCase):
         for options, saying in [(["--lease", "0"], "1s to 30d"), (["--lease", "31d"], "1s to 30d"),
                                 (["--lease", "1h", "--ttl", "5s"], "--ttl"),
                                 (["--also", self.name], f"twice: {self.name}"),
-                                (["--lease", "1h", "--tier", "fast"], "--lease cannot"), (["--also-limit", "gpu"], "NAME=N"),
+                                (["--lease", "1h", "--tier", "fast"], "--lease cannot"),
+                                (["--also-limit", "gpu"], "NAME=N"),
                                 (["--take", "2"], "needs --limit"), (["--limit", "2", "--take", "0"], "between 1"),
                                 (["--limit", "2", "--take", "3"], "1 to --limit"),
                                 (["--take", "2", "--also-limit", "far/b=2"], "needs --limit"),

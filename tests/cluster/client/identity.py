@@ -130,7 +130,7 @@ class Identity(unittest.TestCase):
         backup = self.eu.back_up()
         self.eu.kill()
         self.assertIn("rely on their leases", self.eu.tool("restore", backup, "--node-id", "1", "--dir", "new",
-                                                        "--peer", f"1={self.eu.peer}", "--old-ttl", "1s", code=1))
+                                                           "--peer", f"1={self.eu.peer}", "--old-ttl", "1s", code=1))
 
     def test_a_release_at_the_wrong_cluster_keeps_the_file_of_the_lease(self):
         self.eu.tool("acquire", "job", "--lease", "1h", "--hold-session", "file")
