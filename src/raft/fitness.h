@@ -51,7 +51,7 @@ uint64_t fl_fitness_time_limit_ms(struct fl_hand_over hand_over,
                                   const struct fl_voter_health *leader);
 
 /* Whether an operator may name this successor. One that only lags may still catch up. The errors
- * are those of `transfer` in node/node.h. */
+ * are the same as for `transfer` in node/node.h. */
 int fl_fitness_check(const struct fl_voter_health *leader, const struct fl_voter_health *named);
 
 #endif

@@ -250,7 +250,7 @@ static void race_silent_link(struct link *link, uint64_t now_ms)
         replace_silent_link(link, now_ms);
         return;
     }
-    /* Without a free stream, the link's own probe takes longer than that of a rival. */
+    /* Without a free stream, the link's own probe takes longer than a rival's probe. */
     if (rival_of(link) == NULL && has_free_stream(link))
         start_rival(link);
     fl_rpc_probe__watch(link, again_ms < until_ms ? again_ms : until_ms);
