@@ -8,11 +8,11 @@ from contextlib import ExitStack, suppress
 from functools import partial
 
 import rig
-from rig.conditions import ENDS_WITH_US
+from rig.conditions import ENDS_WITH_US, ZONES
 from rig.redis_deployments import replicate
 
 from . import scenario
-from .library import AGAINST, THIS_TREE, figures, libraries, medians, start
+from .library import AGAINST, THIS_TREE, figures, finish, libraries, medians, start
 from .servers import Nodes, Redis
 
 RENEWAL_S = 10 / 3  # bench/load/library.c has a TTL of 10 s
@@ -26,6 +26,25 @@ def fast_alone(options: Namespace) -> None:
                 for library in libraries(options).values()]
         (ours,), (theirs,) = medians(options.rounds, runs)
     print(f"p50: this tree {ours / 1000:.1f} us, release {theirs / 1000:.1f} us; ratio {ours / theirs:.2f}")
+
+
+def gateway_lock_us(options: Namespace, library: str, gateway: Nodes) -> list[float]:
+    locks, _ = finish(start(library, gateway, "paced", 0, round(options.seconds * 1000), kind="gateway"))
+    return [options.seconds * 1e6 / locks]
+
+
+@scenario(None, seconds=1, rounds=5, against=AGAINST)
+def gateway_alone(options: Namespace) -> None:
+    """a fast lock and its release through a gateway, with Redis in another zone, against a release"""
+    with ExitStack() as stack:
+        runs = []
+        for library in libraries(options).values():
+            redis = stack.enter_context(Redis(2))
+            port, = ZONES.distant({0: redis.port}, stack).values()
+            gateway = Nodes(1, f"{library}/../../bin/fencelockd", options=["--redis", f"127.0.0.1:{port}"])
+            runs.append(partial(gateway_lock_us, options, library, stack.enter_context(gateway)))
+        (ours,), (theirs,) = medians(options.rounds, runs)
+    print(f"mean: this tree {ours:,.0f} us, release {theirs:,.0f} us; ratio {ours / theirs:.2f}")
 
 
 def idle_cores(options: Namespace, library: str, kind: str, clients: int) -> float:
