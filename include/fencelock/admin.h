@@ -21,7 +21,7 @@ struct fl_member_status {
     uint64_t will_vote; /* 1: a standby that the leader promotes when it has caught up */
     uint32_t disk_full, disk_hangs; /* 1: it cannot write, so it is no spare voter */
     uint32_t lagging;               /* 1: it is far behind the leader, so it is no spare voter */
-    uint32_t reserved[1];
+    uint32_t memory_full;           /* 1: it is short of memory, so it is no spare voter */
 };
 /* One field of the node's status, by its name in admin.proto, e.g. "applied_index". */
 struct fl_status_field {

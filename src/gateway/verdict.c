@@ -222,7 +222,7 @@ struct fl_quorum fl_quorum_of(const Node *node, const Status *answers)
         const Node *own = find_answer(answers, member);
         bool hangs = own != NULL ? own->disk_hangs : member->disk_hangs;
         bool is_full = own != NULL ? own->disk_full : member->disk_full;
-        bool lacks_memory = own != NULL && own->memory_full;
+        bool lacks_memory = own != NULL ? own->memory_full : member->memory_full;
         bool lags = member->lagging || own_row(answers, member)->lagging;
 
         if (strcmp(member->role, "voter") != 0)

@@ -1,8 +1,5 @@
 """Transfers of leadership during an upgrade from 0.5.0."""
-import re
-import resource
 import unittest
-from pathlib import Path
 
 from releases import released
 from rig import TOOL, Bed, Server, wait_for
@@ -21,24 +18,18 @@ class MixedLeaders(unittest.TestCase):
         wait_for(lambda: self.bed.tool("transfer-leader", "--to", str(node), check=False) and self.bed.leader() == node,
                  f"node {node} to lead")
 
-    def starve(self, node):
-        pid = self.bed.nodes[node].process.pid
-        limit = (int(re.search(r"VmData:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) + 512) << 10
-        resource.prlimit(pid, resource.RLIMIT_DATA, (limit, limit))
-        wait_for(lambda: "short of memory" in self.bed.log(node), "the shortage")
-
     def take(self, name):
         self.bed.tool("run", name, "--wait", "1m", "--", "true")
 
     def test_a_new_leader_that_is_short_of_memory_hands_over_to_an_old_voter(self):
         self.make_leader(NEW)
-        self.starve(NEW)
+        self.bed.starve(NEW)
         self.take("job")
         self.assertIn("memory is short: transferring leadership", self.bed.log(NEW))
 
     def test_a_new_leader_avoids_an_old_voter_that_is_short_of_memory(self):
         self.make_leader(NEW)
-        self.starve(OLD)
+        self.bed.starve(OLD)
         self.take("job")
         self.bed.converged()
         self.assertIn("is short of memory", self.bed.tool("transfer-leader", "--to", str(OLD), check=False).stderr)

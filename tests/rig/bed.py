@@ -7,6 +7,7 @@
 import contextlib
 import json
 import os
+import resource
 import shutil
 import sys
 import tempfile
@@ -165,6 +166,15 @@ class Bed:
 
     def stop(self, i):
         self.nodes[i].process.stop()
+
+    def starve(self, i):
+        """Limits the node to the memory that it uses now, and waits until it notices."""
+        pid = self.nodes[i].process.pid
+        with open(f"/proc/{pid}/status") as status:
+            used_kib = next(int(line.split()[1]) for line in status if line.startswith("VmData:"))
+        limit = (used_kib + 512) << 10
+        resource.prlimit(pid, resource.RLIMIT_DATA, (limit, limit))
+        wait_for(lambda: "short of memory" in self.log(i), "the shortage")
 
     def cont(self, i):
         self.nodes[i].process.cont()

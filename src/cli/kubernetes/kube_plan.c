@@ -137,12 +137,14 @@ static bool is_impaired(const struct kube_state *s, const struct kube_pod *pod)
     if (s->members == KUBE_MEMBERS_HIDDEN)
         return pod->has_leader && pod->phase != KUBE_READY;
     return pod->role == KUBE_FULL_VOTER || pod->role == KUBE_HANGING_VOTER ||
-           pod->role == KUBE_LAGGING_VOTER;
+           pod->role == KUBE_LAGGING_VOTER || pod->role == KUBE_STARVED_VOTER;
 }
 
 static bool takes_releases(const struct kube_state *s, const struct kube_pod *pod)
 {
-    return is_working_voter(s, pod) || (pod->phase == KUBE_READY && pod->role == KUBE_FULL_VOTER);
+    bool lacks_room = pod->role == KUBE_FULL_VOTER || pod->role == KUBE_STARVED_VOTER;
+
+    return is_working_voter(s, pod) || (pod->phase == KUBE_READY && lacks_room);
 }
 
 /* Its restart costs no vote, and the change may repair it. */
@@ -249,6 +251,8 @@ static const char *trouble_of(const struct kube_state *s, unsigned node)
         return "its disk is full";
     if (pod->role == KUBE_HANGING_VOTER)
         return "its disk hangs";
+    if (pod->role == KUBE_STARVED_VOTER)
+        return "it is short of memory";
     if (pod->role == KUBE_LAGGING_VOTER)
         return "it lags behind the leader: \"fencelock status\" names the cause";
     if (pod->phase != KUBE_READY)

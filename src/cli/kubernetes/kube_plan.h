@@ -11,8 +11,8 @@
  *      clients may use. So from then on it empties only nodes that report the replaced cluster.
  * KP6  While a node works, the StatefulSet gets no settings whose Secrets are missing: no pod that
  *      Kubernetes replaces could start.
- * KP7  A voter that lags, or whose disk hangs or is full, does not count as working. It restarts
- *      alone, and not while releases need its vote.
+ * KP7  A voter that lags or is short of memory, or whose disk hangs or is full, does not count as
+ *      working. It restarts alone, and not while releases need its vote.
  * KP8  A voter whose pod is ready stops by eviction, so that the disruption budget decides between
  *      this change and a drain. KP1 alone rests on a view that may be a second old. The exceptions
  *      are those of KP1, and the one of budget_is_spent().
@@ -40,6 +40,7 @@ enum kube_role {
     KUBE_FULL_VOTER,    /* its disk is full */
     KUBE_HANGING_VOTER, /* its disk hangs */
     KUBE_LAGGING_VOTER, /* it runs, but is far behind the leader */
+    KUBE_STARVED_VOTER, /* it is short of memory */
 };
 
 struct kube_pod {

@@ -335,7 +335,9 @@ static enum kube_role role_of(const struct fl_member_status *member)
         return KUBE_HANGING_VOTER;
     if (member->lagging)
         return KUBE_LAGGING_VOTER;
-    return member->disk_full ? KUBE_FULL_VOTER : KUBE_VOTER;
+    if (member->disk_full)
+        return KUBE_FULL_VOTER;
+    return member->memory_full ? KUBE_STARVED_VOTER : KUBE_VOTER;
 }
 
 static void read_member(struct kube_release *r, const struct fl_member_status *member)

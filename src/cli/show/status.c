@@ -58,12 +58,12 @@ int cli_cluster_status(const struct cli_common *common, struct fl_cluster_status
 
 json_t *cli_member_json(const struct fl_member_status *member)
 {
-    return json_pack("{s:I, s:s, s:s, s:b, s:I, s:s, s:b, s:b, s:b}", "node_id",
+    return json_pack("{s:I, s:s, s:s, s:b, s:I, s:s, s:b, s:b, s:b, s:b}", "node_id",
                      (json_int_t)member->node_id, "address", member->address, "role", member->role,
                      "reachable", (int)member->is_reachable, "match_index",
                      (json_int_t)member->match_index, "zone", member->zone, "disk_full",
                      (int)member->disk_full, "disk_hangs", (int)member->disk_hangs, "lagging",
-                     (int)member->lagging);
+                     (int)member->lagging, "memory_full", (int)member->memory_full);
 }
 
 static json_t *node_json(const struct fl_node_status *node)

@@ -74,7 +74,8 @@ static struct fl_member_status member_from(const Fencelock__V1__StatusResponse__
                                      .will_vote = from->will_vote != 0,
                                      .disk_full = from->disk_full != 0,
                                      .disk_hangs = from->disk_hangs != 0,
-                                     .lagging = from->lagging != 0};
+                                     .lagging = from->lagging != 0,
+                                     .memory_full = from->memory_full != 0};
 }
 
 static bool reports_own_lag(const Fencelock__V1__StatusResponse__Node *node)
@@ -85,8 +86,8 @@ static bool reports_own_lag(const Fencelock__V1__StatusResponse__Node *node)
     return false;
 }
 
-/* A leader of release 0.3.0 does not report the disks of its members, and one of 0.4.0 does not
- * report their lag. */
+/* A leader of release 0.3.0 does not report the disks of its members. Their lag is reported
+ * since 0.5.0, and their memory since 0.6.0. */
 static void add_own_report(struct fl_cluster_status *status,
                            const Fencelock__V1__StatusResponse__Node *from)
 {
@@ -98,6 +99,7 @@ static void add_own_report(struct fl_cluster_status *status,
                 continue;
             member->disk_full |= from->disk_full != 0;
             member->disk_hangs |= from->disk_hangs != 0;
+            member->memory_full |= from->memory_full != 0;
             member->lagging |= reports_own_lag(from);
         }
     }

@@ -1,11 +1,12 @@
 """Memories that fill up, and files that are damaged, under real nodes."""
 import glob
 import itertools
+import json
 import os
 import random
 import unittest
 
-from rig import Bed, wait_for
+from rig import Bed, metrics, wait_for
 from rig.calls import error_of
 from rig.sessions import Session
 
@@ -39,6 +40,18 @@ class LittleMemory(unittest.TestCase):
             self.assertFalse(session.is_lost())
             bed.converged()
             session.crash()
+
+    def test_a_voter_that_is_short_of_memory_is_no_spare_in_the_leaders_metrics(self):
+        with Bed(nodes=3, http=True) as bed:
+            def spare_voters():
+                return metrics(bed.http[bed.leader()]).get("fencelock_voters_spare")
+
+            wait_for(lambda: spare_voters() == 1, "a spare voter")
+            follower = bed.leader() % 3 + 1
+            bed.starve(follower)
+            wait_for(lambda: spare_voters() == 0, "the leader to hear of the shortage")
+            members = json.loads(bed.tool("node", "ls", "--json").stdout)["members"]
+            self.assertEqual([member["node_id"] for member in members if member["memory_full"]], [follower])
 
 
 class IgnoredChildren(Bed):

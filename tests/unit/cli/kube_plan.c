@@ -101,6 +101,29 @@ TEST(no_working_voter_restarts_or_leaves_while_one_lags)
     expect(kube_plan_before(&s), KUBE_REFUSE, 0);
 }
 
+TEST(a_voter_that_is_short_of_memory_restarts_first_and_must_recover)
+{
+    struct kube_state s = outdated(3);
+
+    s.pods[1].role = KUBE_STARVED_VOTER;
+    expect(kube_plan_after(&s), KUBE_EVICT, KUBE_BIT(1));
+    s.pods[1].revision = KUBE_CURRENT;
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+    assert_non_null(strstr(kube_plan_after(&s).text, "node 1 is down (it is short of memory)"));
+}
+
+TEST(a_higher_memory_limit_can_be_rolled_out_while_all_voters_are_short)
+{
+    struct kube_state s = outdated(3);
+
+    for (unsigned i = 1; i <= 3; i++)
+        s.pods[i].role = KUBE_STARVED_VOTER;
+    expect(kube_plan_after(&s), KUBE_EVICT, KUBE_BIT(2));
+    s.pods[2].revision = KUBE_CURRENT;
+    s.pods[2].role = KUBE_VOTER;
+    expect(kube_plan_after(&s), KUBE_EVICT, KUBE_BIT(1));
+}
+
 TEST(full_voters_restart_one_by_one)
 {
     struct kube_state s = outdated(3);
@@ -206,7 +229,8 @@ static void check_step(const struct kube_state *s, struct kube_step step)
             working |= KUBE_BIT(i);
         if (pod->role >= KUBE_FULL_VOTER)
             impaired |= KUBE_BIT(i);
-        if (is_ready && (pod->role == KUBE_VOTER || pod->role == KUBE_FULL_VOTER))
+        if (is_ready && (pod->role == KUBE_VOTER || pod->role == KUBE_FULL_VOTER ||
+                         pod->role == KUBE_STARVED_VOTER))
             releasing |= KUBE_BIT(i);
         if (step.action == KUBE_SET_ASIDE && (step.nodes & KUBE_BIT(i)) != 0)
             assert_true(is_known && pod->role == KUBE_NO_MEMBER);
