@@ -203,9 +203,9 @@ groups:
             every acquire slow.
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-disk-is-slow
 
-      # FencelockDiskSlow sees only writes that have finished.
+      # FencelockDiskSlow sees only writes that have finished. A write also waits while the disk is full.
       - alert: FencelockDiskHangs
-        expr: fencelock_node_disk_hangs == 1
+        expr: fencelock_node_disk_hangs == 1 unless fencelock_node_disk_full == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -339,7 +339,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Files of {{ $labels.instance }} are not in force
+          summary: Changed files were not applied on {{ $labels.instance }}
           description: >-
             The problem is with "{{ $labels.of }}". Removed credentials or rights may still work, or other nodes may
             refuse this process. Its log says why.

@@ -98,6 +98,7 @@ tests:
       - {series: 'fencelock_greetings_refused_total{job="old", reason="rolled_back"}', values: '0x4 1x25'}
       - {series: 'fencelock_gateway_operations_total{job="differ", outcome="STATES_DIFFER"}', values: '_x27 1x3'}
       - {series: 'fencelock_node_disk_full{job="disk full"}', values: '0x25 1x5'}
+      - {series: 'fencelock_node_disk_hangs{job="disk full"}', values: '0x25 1x5'}
       - {series: 'fencelock_node_write_seconds_bucket{job="disk slow", le="0.1"}', values: '0+90x30'}
       - {series: 'fencelock_node_write_seconds_bucket{job="disk slow", le="1"}', values: '0+100x30'}
       - {series: 'fencelock_node_write_seconds_bucket{job="disk slow", le="+Inf"}', values: '0+100x30'}
