@@ -110,7 +110,7 @@ static int on_frame(struct fl_framed *c, void *ctx, const uint8_t *data, size_t 
 static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
 {
     struct fl_dialer *d = ctx;
-    void (*report)(void *ctx) = d->is_up ? d->ops->down : d->ops->failed;
+    bool was_up = d->is_up;
     const char *hint = d->awaits_greeting && error == FL_E_CLOSED ? FL_HANDSHAKE_SILENT_HINT : "";
 
     (void)c;
@@ -127,8 +127,10 @@ static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
     d->was_warned = !d->is_early;
     d->is_early = false;
     reconnect_later(d);
-    if (report != NULL)
-        report(d->ctx);
+    if (was_up && d->ops->down != NULL)
+        d->ops->down(d->ctx);
+    else if (!was_up && d->ops->failed != NULL)
+        d->ops->failed(d->ctx, error, why);
 }
 
 static const struct fl_framed_handler handler = {

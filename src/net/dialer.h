@@ -23,7 +23,7 @@ struct fl_dialer_ops {
      * connect has failed. These and the following may be NULL. */
     void (*up)(void *ctx);
     void (*down)(void *ctx);
-    void (*failed)(void *ctx);
+    void (*failed)(void *ctx, int error, const char *why);
     /* `data` is borrowed. A negative return closes the connection. NULL: frames from the node are
      * errors. */
     int (*frame)(void *ctx, const uint8_t *data, size_t len);

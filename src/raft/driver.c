@@ -612,6 +612,13 @@ static bool op_is_reachable(void *ctx, uint64_t peer)
     return fl_transport_is_reachable(d->transport, peer);
 }
 
+static const char *op_why_unreachable(void *ctx, uint64_t peer)
+{
+    struct fl_driver *d = ctx;
+
+    return fl_transport_why_unreachable(d->transport, peer);
+}
+
 /* Hands the figures to another thread: both sides exchange one pointer atomically. */
 static void op_publish(void *ctx, struct fl_figures *figures)
 {
@@ -652,6 +659,7 @@ static const struct fl_member_ops member_ops = {
     .send_to_link = op_send_to_link,
     .set_peer = op_set_peer,
     .is_reachable = op_is_reachable,
+    .why_unreachable = op_why_unreachable,
     .write_snapshot = op_write_snapshot,
     .send_snapshot = op_send_snapshot,
     .confirm_snapshot = op_confirm_snapshot,

@@ -290,6 +290,10 @@ static void node_fill_status(void *ctx, struct fl_arena *arena,
         fl_gossip_check_zones(&m->gossip, members, n, &m->scratch);
         status->zone_warning =
             fl_arena_text(arena, (struct fl_str){(const char *)m->scratch.data, m->scratch.len});
+        fl_buf_clear(&m->scratch);
+        fl_membership_explain_wait(&m->membership, &m->scratch);
+        status->join_error =
+            fl_arena_text(arena, (struct fl_str){(const char *)m->scratch.data, m->scratch.len});
     }
 }
 

@@ -39,6 +39,8 @@ struct fl_member_ops {
      * disconnect, and accept no connection from the peer. */
     void (*set_peer)(void *ctx, uint64_t peer, const char *address);
     bool (*is_reachable)(void *ctx, uint64_t peer);
+    /* Optional. A borrowed text for the operator, or NULL if no cause is known. */
+    const char *(*why_unreachable)(void *ctx, uint64_t peer);
 
     /* Start fl_stored_state_write() with the current machine, in the background. Pass its result to
      * fl_member_snapshot_written() or _unwritten(). `snapshot` is borrowed until then. Returns a

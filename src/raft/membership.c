@@ -270,6 +270,22 @@ bool fl_membership_meet(struct fl_membership *ms, uint64_t now_ms,
     return true;
 }
 
+void fl_membership_explain_wait(const struct fl_membership *ms, struct fl_buf *out)
+{
+    const struct fl_newcomer *last = &ms->newcomers[0];
+    const char *why;
+
+    for (unsigned i = 1; i < FL_MEMBERS_MAX; i++)
+        if (ms->newcomers[i].until_ms > last->until_ms)
+            last = &ms->newcomers[i];
+    if (last->dialled == 0 || ms->ops->why_unreachable == NULL)
+        return;
+    why = ms->ops->why_unreachable(ms->ctx, last->dialled);
+    if (why != NULL)
+        fl_buf_printf(out, "node %" PRIu64 " is not reachable at %s: %s", last->node, last->address,
+                      why);
+}
+
 /* --- Orders --- */
 
 static bool has_majority_without(const struct fl_membership *ms, const struct fl_member_list *list,

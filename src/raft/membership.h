@@ -66,6 +66,9 @@ bool fl_membership_may_replace(const struct fl_membership *membership,
 bool fl_membership_meet(struct fl_membership *membership, uint64_t now_ms,
                         const struct fl_handshake *theirs, const char *dialled, bool is_wanted);
 
+/* Appends why the node that was ordered last cannot be reached, if the cause is known. */
+void fl_membership_explain_wait(const struct fl_membership *membership, struct fl_buf *out);
+
 /* Takes the next step. Call it a few times per second, also on followers. */
 void fl_membership_step(struct fl_membership *membership, uint64_t now_ms);
 

@@ -37,9 +37,10 @@ struct peer {
     uint64_t id;
     char *address; /* owned */
     struct fl_dialer *dialer;
-    uint64_t up_ms;  /* when the connection was established */
-    bool is_failing; /* the last attempt to connect has failed */
-    bool is_dropped; /* freed when its connection is closed */
+    uint64_t up_ms;    /* when the connection was established */
+    bool is_failing;   /* the last attempt to connect has failed */
+    char failure[256]; /* why, as advice for the operator */
+    bool is_dropped;   /* freed when its connection is closed */
 };
 
 /* An incoming connection that was not passed on. */
@@ -158,6 +159,22 @@ static void peer_introduce(void *ctx, struct fl_handshake *ours)
     introduce(peer->transport, FL_SPEAKS_RAFT, peer->id, ours);
 }
 
+static void explain_refusal(struct peer *peer, const struct fl_handshake *theirs, uint8_t verdict)
+{
+    const char *advice =
+        verdict == FL_PEER_REMOVED ? ". Start it with an empty directory"
+        : verdict == FL_PEER_WRONG_CLUSTER
+            ? ". Check the address, and the node's `cluster` setting and data directory"
+            : "";
+
+    if (verdict == FL_PEER_WRONG_NODE)
+        snprintf(peer->failure, sizeof peer->failure, "the node at this address has the ID %llu",
+                 (unsigned long long)fl_server_node(theirs->from));
+    else
+        snprintf(peer->failure, sizeof peer->failure, "%s%s", fl_peer_verdict_text(verdict),
+                 advice);
+}
+
 static int peer_meet(void *ctx, const struct fl_handshake *theirs, const char **ret_why)
 {
     struct peer *peer = ctx;
@@ -174,11 +191,13 @@ static int peer_meet(void *ctx, const struct fl_handshake *theirs, const char **
     }
     if (verdict != FL_PEER_WELCOME) {
         note_refusal(t, peer->address, theirs, verdict, NULL);
+        explain_refusal(peer, theirs, verdict);
         return FL_E_WRONG_PEER;
     }
     peer->id = theirs->from; /* maybe only the node ID was known */
     if (theirs->verdict == FL_PEER_WELCOME)
         return FL_OK;
+    snprintf(peer->failure, sizeof peer->failure, "it refuses the connection: see its log");
     t->ops->refused(t->ctx, peer->id, theirs->verdict);
     return FL_E_WRONG_PEER;
 }
@@ -211,10 +230,15 @@ static void report_lost(struct fl_transport *t, const struct peer *peer)
     t->ops->lost(t->ctx, peer->id);
 }
 
-static void peer_failed(void *ctx)
+static void peer_failed(void *ctx, int error, const char *why)
 {
     struct peer *peer = ctx;
 
+    if (error != FL_E_WRONG_PEER) /* otherwise peer_meet() has given the reason */
+        snprintf(
+            peer->failure, sizeof peer->failure,
+            "%s. Check that the node runs, and that this is its peer port, not its client port",
+            why);
     peer->is_failing = true;
     report_lost(peer->transport, peer);
 }
@@ -319,6 +343,13 @@ bool fl_transport_is_reachable(const struct fl_transport *t, uint64_t id)
     const struct peer *peer = find_peer(t, id);
 
     return peer != NULL && fl_dialer_is_up(peer->dialer);
+}
+
+const char *fl_transport_why_unreachable(const struct fl_transport *t, uint64_t id)
+{
+    const struct peer *peer = find_peer(t, id);
+
+    return peer != NULL && peer->is_failing ? peer->failure : NULL;
 }
 
 void fl_transport_send(struct fl_transport *t, uint64_t to, const void *data, size_t len)

@@ -60,6 +60,8 @@ void fl_transport_set_peer(struct fl_transport *transport, uint64_t id, const ch
 /* Disconnects and removes a peer. */
 void fl_transport_drop_peer(struct fl_transport *transport, uint64_t id);
 bool fl_transport_is_reachable(const struct fl_transport *transport, uint64_t id);
+/* Why the last attempt to connect failed; NULL if it did not. Borrowed until the next event. */
+const char *fl_transport_why_unreachable(const struct fl_transport *transport, uint64_t id);
 /* The number of refused greetings since the start, by enum fl_peer_verdict. */
 const uint64_t *fl_transport_refused(const struct fl_transport *transport);
 

@@ -48,6 +48,7 @@ struct member_view {
 struct cluster_view {
     struct member_view node, old; /* of node_id and other_id */
     uint64_t last_index;
+    char join_error[352]; /* the rest of the leader's sentence about the node, or empty */
 };
 
 static void pause_ms(long ms)
@@ -83,6 +84,21 @@ static struct member_view view_member(const struct fl_node_status *leader, uint6
         snprintf(view.address, sizeof view.address, "%s", member->address);
     }
     return view;
+}
+
+static const char *join_error_of(const struct fl_node_status *leader, uint64_t node_id)
+{
+    char subject[32];
+
+    snprintf(subject, sizeof subject, "node %" PRIu64 " ", node_id);
+    for (size_t i = 0; i < leader->n_fields; i++) {
+        const struct fl_status_field *field = &leader->fields[i];
+
+        if (strcmp(field->name, "join_error") == 0 &&
+            fl_str_has_prefix(fl_str_from(field->text), fl_str_from(subject)))
+            return field->text + strlen(subject);
+    }
+    return "";
 }
 
 static int fail_for_node(struct node_command *o, int code, uint64_t node_id, const char *what)
@@ -129,8 +145,11 @@ static int read_view(struct node_command *o, struct cluster_view *view)
         else if (fl_boot_ms() + POLL_MS >= o->silence_deadline_ms)
             return r;
         if (leader != NULL) {
-            *view = (struct cluster_view){view_member(leader, o->node_id),
-                                          view_member(leader, o->other_id), leader->last_index};
+            *view = (struct cluster_view){.node = view_member(leader, o->node_id),
+                                          .old = view_member(leader, o->other_id),
+                                          .last_index = leader->last_index};
+            snprintf(view->join_error, sizeof view->join_error, "%s",
+                     join_error_of(leader, o->node_id));
             fl_cluster_status_free(cluster);
             return 0;
         }
@@ -257,6 +276,8 @@ static const char *left_of_addition(const struct node_command *o, const struct c
 {
     const struct member_view *node = &view->node;
 
+    if (node->directories == 0 && view->join_error[0] != '\0')
+        return view->join_error;
     if (!node->is_reachable || strcmp(node->address, o->address) != 0)
         return "is not reachable, or cannot join yet. Check that the address is its peer port, "
                "that it has this ID, and that its directory is empty, even if it was a member "

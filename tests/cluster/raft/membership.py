@@ -18,6 +18,11 @@ def address(bed, i):
     return f"{i}={bed.hosts[i]}:{bed.peer_ports[i]}"
 
 
+def await_refusal(bed, node, cause, *options):
+    """The leader knows the cause only after it has tried to connect."""
+    wait_for(lambda: cause in bed.tool("node", "add", node, "--wait", "500ms", *options, check=False).stderr, cause)
+
+
 class Members(unittest.TestCase):
     def add(self, bed, through):
         i = bed.new_node()
@@ -103,7 +108,11 @@ class Members(unittest.TestCase):
             nobody = bed.new_node()
             done = bed.tool("node", "add", address(bed, nobody), "--wait", "2s", *ends, check=False)
             self.assertNotEqual(done.returncode, 0)
-            self.assertIn("has this ID, and that its directory is empty", done.stderr)
+            self.assertIn(f"node {nobody} is not reachable", done.stderr)
+            await_refusal(bed, address(bed, nobody), "refused. Check that the node runs", *ends)
+            bed.start(nobody)
+            await_refusal(bed, f"{nobody}={bed.endpoints([nobody])}", "not its client port", *ends)
+            await_refusal(bed, f"9={bed.hosts[nobody]}:{bed.peer_ports[nobody]}", f"has the ID {nobody}", *ends)
             self.assertNotIn(nobody, members(bed, [1]))
 
 
@@ -190,8 +199,7 @@ class Wiped(unittest.TestCase):
             ends = ("--endpoints", bed.endpoints(others))
             bed.tool("node", "remove", str(victim), *ends)
             wait_for(lambda: "this node was removed from the cluster" in bed.log(victim), "the removed node to be told")
-            done = bed.tool("node", "add", address(bed, victim), "--wait", "3s", *ends, check=False)
-            self.assertIn("has this ID, and that its directory is empty", done.stderr)
+            await_refusal(bed, address(bed, victim), "was removed from the cluster. Start it with an empty", *ends)
             bed.kill(victim)
             bed.wipe(victim)
             bed.start(victim)

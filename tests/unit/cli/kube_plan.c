@@ -200,7 +200,7 @@ TEST(a_member_without_a_pod_is_removed_only_if_its_address_names_one)
 
 /* Each state of one pod, numbered. Without the list of members, the Job sees no roles. */
 #define PHASES     (KUBE_READY + 1)
-#define POD_STATES (PHASES * 2 * (KUBE_LAGGING_VOTER + 1))
+#define POD_STATES (PHASES * 2 * (KUBE_STARVED_VOTER + 1))
 static struct kube_pod pod_in_state(unsigned number, bool has_roles)
 {
     struct kube_pod pod = {.phase = number % PHASES,
