@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/clock.h"
 #include "net/conn.h"
 #include "net/loop.h"
 
@@ -53,6 +54,34 @@ static void *send_all(void *ctx)
     }
     pthread_mutex_unlock(&pair->mutex);
     return NULL;
+}
+
+static void read_sleep_ms(uv_handle_t *handle, void *ret_ms)
+{
+    if (handle->type == UV_TIMER)
+        *(uint64_t *)ret_ms = uv_timer_get_due_in((uv_timer_t *)handle);
+}
+
+/* The client reads the clock itself, so a turn can set a timer without asking for the loop's time.
+ */
+TEST(the_time_that_a_loop_has_slept_does_not_delay_its_next_timer)
+{
+    const uint64_t hour_ms = 3600000;
+    struct fl_loop *loop = fl_loop_new();
+    struct fl_timer timer = FL_TIMER_INIT(NULL);
+    struct fl_wake keeps_running;
+    uint64_t sleep_ms = 0;
+
+    fl_wake_open(loop, &keeps_running, NULL);
+    uv_run(fl_loop_uv(loop), UV_RUN_NOWAIT);
+    usleep(100000);
+    assert_int_equal(fl_timer_set(loop, &timer, fl_boot_ms() + hour_ms), 0);
+    uv_run(fl_loop_uv(loop), UV_RUN_NOWAIT);
+    uv_walk(fl_loop_uv(loop), read_sleep_ms, &sleep_ms);
+    assert_in_range(sleep_ms, 1, hour_ms);
+    fl_timer_clear(loop, &timer);
+    fl_wake_close(&keeps_running, NULL);
+    fl_loop_free(loop);
 }
 
 TEST(no_wake_is_lost)
