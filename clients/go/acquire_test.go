@@ -1,0 +1,25 @@
+package fencelock
+
+import (
+	"log"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAHoldTimeWithoutAUnitIsReported(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+	for name, option := range map[string]func(time.Duration) LockOption{"MinHold": MinHold, "MaxHold": MaxHold} {
+		for limit, isReported := range map[time.Duration]bool{300: true, 0: false, 300 * time.Second: false} {
+			logged.Reset()
+			if _, err := newLockOptions([]Member{{Name: "job"}}, []LockOption{option(limit)}); err != nil {
+				t.Fatal(err)
+			}
+			if strings.Contains(logged.String(), name+" is only "+limit.String()) != isReported {
+				t.Errorf("%s(%v) logged %q", name, limit, logged.String())
+			}
+		}
+	}
+}
