@@ -39,7 +39,7 @@ struct peer {
     struct fl_dialer *dialer;
     uint64_t up_ms;    /* when the connection was established */
     bool is_failing;   /* the last attempt to connect has failed */
-    char failure[256]; /* why, as advice for the operator */
+    char failure[320]; /* why, as advice for the operator */
     bool is_dropped;   /* freed when its connection is closed */
 };
 
@@ -235,10 +235,10 @@ static void peer_failed(void *ctx, int error, const char *why)
     struct peer *peer = ctx;
 
     if (error != FL_E_WRONG_PEER) /* otherwise peer_meet() has given the reason */
-        snprintf(
-            peer->failure, sizeof peer->failure,
-            "%s. Check that the node runs, and that this is its peer port, not its client port",
-            why);
+        snprintf(peer->failure, sizeof peer->failure,
+                 "%s (check that the node runs, that this is its peer port and not its client "
+                 "port, and that its TLS settings match the cluster's)",
+                 why);
     peer->is_failing = true;
     report_lost(peer->transport, peer);
 }

@@ -82,17 +82,19 @@ const struct cli_command cli_restore = {
             "                             wait, which is safe only if all old lock holders\n"
             "                             have stopped\n"
             "  --leases-ended             confirm that no client still relies on a lease from\n"
-            "                             the old cluster, so that the restore need not wait\n"
-            "                             for leases to expire\n"
-            "  --cluster NAME             name of the new cluster. Use the old name to\n"
-            "                             replace the old cluster, or a different name to\n"
-            "                             create a copy for testing\n"
+            "                             the old cluster. Otherwise, if it has used leases,\n"
+            "                             the restore waits for --lease-max, or fails if that\n"
+            "                             is more than an hour\n"
+            "  --cluster NAME             name of the new cluster (default fencelock). Pass\n"
+            "                             the old name to replace the old cluster. Any other\n"
+            "                             name creates a copy for testing, without checking\n"
+            "                             that the old cluster has stopped\n"
             "\n"
             "All options of fencelockd are accepted: see \"fencelockd --help\".\n"
             "\n"
             "Example:\n"
-            "  fencelock restore backup.flb --node-id 1 --dir /var/lib/fencelock \\\n"
-            "      --peer 1=10.0.0.1:3363\n",
+            "  fencelock restore backup.flb --cluster prod --node-id 1 \\\n"
+            "      --dir /var/lib/fencelock --peer 1=10.0.0.1:3363\n",
     .run = restore,
 };
 

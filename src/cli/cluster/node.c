@@ -214,11 +214,12 @@ static int apply_change(struct node_command *o, const struct change *change)
         struct cluster_view view;
         int r = read_view(o, &view);
         const char *left = r == 0 ? change->what_is_left(o, &view) : NULL;
-        bool is_refused, is_late;
+        bool is_missing, is_refused, is_late;
 
         if (left == NULL)
             return r;
-        if (view.node.directories == 0 && !o->common->json && fl_boot_ms() >= explain_at_ms) {
+        is_missing = view.node.directories == 0 || (o->votes && !view.node.is_reachable);
+        if (is_missing && !o->common->json && fl_boot_ms() >= explain_at_ms) {
             end_progress(o);
             cli_error("waiting: node %" PRIu64 " %s", o->node_id, left);
             explain_at_ms = UINT64_MAX;
@@ -278,6 +279,9 @@ static const char *left_of_addition(const struct node_command *o, const struct c
 
     if (node->directories == 0 && view->join_error[0] != '\0')
         return view->join_error;
+    if (node->directories != 0 && !node->is_reachable && strcmp(node->address, o->address) == 0)
+        return "is not reachable, but is a member. Start it with its own directory, or with an "
+               "empty one if its data is lost. If it runs, the leader's log names the cause";
     if (!node->is_reachable || strcmp(node->address, o->address) != 0)
         return "is not reachable, or cannot join yet. Check that the address is its peer port, "
                "that it has this ID, and that its directory is empty, even if it was a member "

@@ -311,6 +311,10 @@ int keeper_open(const char *path, struct keeper_record *ret_record)
         return file;
     if (is_writable)
         cli_error("%s was not written by \"fencelock acquire\"", path);
+    else if (error == ENOENT)
+        cli_error("%s: %s. Pass the file of --hold-session, not the lock's name. That file is "
+                  "deleted when the lock is released",
+                  path, strerror(error));
     else
         cli_error("%s: %s", path, strerror(error));
     if (file >= 0)

@@ -159,7 +159,7 @@ class Under(unittest.TestCase):
         self.assertEqual((job.communicate(timeout=PATIENCE)[1], job.returncode), ("", 0))
 
     def test_wrong_arguments_are_refused(self):
-        self.under("--", "true", code=64, saying="No such file")
+        self.under("--", "true", code=64, saying="No such file or directory. Pass the file of --hold-session")
         self.tool("acquire", self.name, "--hold-session", self.file)
         self.under("--", "true", code=64, saying="stores no lease")
         self.tool("release", self.file)

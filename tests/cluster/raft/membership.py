@@ -109,11 +109,14 @@ class Members(unittest.TestCase):
             done = bed.tool("node", "add", address(bed, nobody), "--wait", "2s", *ends, check=False)
             self.assertNotEqual(done.returncode, 0)
             self.assertIn(f"node {nobody} is not reachable", done.stderr)
-            await_refusal(bed, address(bed, nobody), "refused. Check that the node runs", *ends)
+            await_refusal(bed, address(bed, nobody), "refused (check that the node runs", *ends)
             bed.start(nobody)
             await_refusal(bed, f"{nobody}={bed.endpoints([nobody])}", "not its client port", *ends)
             await_refusal(bed, f"9={bed.hosts[nobody]}:{bed.peer_ports[nobody]}", f"has the ID {nobody}", *ends)
             self.assertNotIn(nobody, members(bed, [1]))
+            bed.tool("node", "add", address(bed, nobody), "--standby", *ends)
+            bed.kill(nobody)
+            await_refusal(bed, address(bed, nobody), "Start it with its own directory", "--standby", *ends)
 
 
 class Formed(unittest.TestCase):
