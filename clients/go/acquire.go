@@ -3,7 +3,6 @@ package fencelock
 import (
 	"context"
 	"errors"
-	"log"
 	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
@@ -48,13 +47,6 @@ func newLockOptions(members []Member, options []LockOption) (lockOptions, error)
 		o.invalid = o.Check()
 	}
 	return o, publicError(o.invalid)
-}
-
-// Not an error, because a computed time, such as the rest of a period, can rightly be that short.
-func warnOfMissingUnit(option string, limit time.Duration) {
-	if limit > 0 && limit < time.Millisecond {
-		log.Printf("fencelock: %s is only %v: multiply it by a unit such as time.Second", option, limit)
-	}
 }
 
 // Wait limits how long the call waits for a busy lock. With Wait(0), the call fails immediately. The context's

@@ -50,6 +50,14 @@ function milliseconds(value, name, max = 2 ** 32 - 1) {
   return Math.ceil(ms);
 }
 
+/** A time for which others are kept out. If it was meant as seconds, nothing else would show the mistake.
+ * @param {unknown} value @param {string} name */
+function protection(value, name) {
+  const ms = milliseconds(value, name);
+  if (ms > 0 && ms < 1000) warnOnce(`${name} is less than a second: all times are in milliseconds`);
+  return ms;
+}
+
 /** @param {unknown} value @param {string} name */
 function wait(value, name) {
   return time(value, name) >= Number.MAX_SAFE_INTEGER ? WAIT_FOREVER : milliseconds(value, name, WAIT_FOREVER - 1);
@@ -141,5 +149,5 @@ function members(names, defaults) {
 
 module.exports = {
   text, file, endpoints, time, milliseconds, wait, lease, count, permits, take, flag, listener, signal, options,
-  members,
+  members, protection,
 };

@@ -19,8 +19,8 @@ const { follow } = require("./watch");
 const { text, file, flag, count, milliseconds } = check;
 const LEASE_ID_SIZE = 40;
 const OPTIONS = {
-  endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: milliseconds, timeout: milliseconds, ca: file,
-  cert: file, key: file, serverName: text, credential: text, credentialFile: file, onState: check.listener,
+  endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: check.protection, timeout: milliseconds,
+  ca: file, cert: file, key: file, serverName: text, credential: text, credentialFile: file, onState: check.listener,
   backgroundRelease: flag,
 };
 

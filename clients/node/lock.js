@@ -11,7 +11,7 @@ const { WorkRecord, recordOf } = require("./work-record");
 
 const OPTIONS = {
   wait: check.wait, shared: check.flag, permits: check.permits, fast: check.flag, maxHold: check.milliseconds,
-  minHold: check.milliseconds, signal: check.signal, onWaiter: check.listener, value: check.text, lease: check.lease,
+  minHold: check.protection, signal: check.signal, onWaiter: check.listener, value: check.text, lease: check.lease,
   leaseId: check.text, newestOnly: check.flag, take: check.take,
 };
 /** Timers stop while the machine is suspended, but a lease runs on. */

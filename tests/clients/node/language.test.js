@@ -186,6 +186,15 @@ test("an unknown option, or one without effect, warns once", async () => {
   assert.equal(warnings.filter((message) => /unknown option "timeout".*wait/.test(message)).length, 1);
 });
 
+test("a minimum hold that was probably meant as seconds warns once", async () => {
+  let warnings = 0;
+  process.on("warning", ({ message }) => { warnings += /minHold is less than a second/.test(message); });
+  for (const [minHold, expected] of [[0, 0], [1000, 0], [300, 1], [60, 1]]) {
+    await client.withLock(`unit/${minHold}`, { minHold }, () => nextTurn());
+    assert.equal(warnings, expected);
+  }
+});
+
 test("errors can be constructed, copied and serialized", async () => {
   await node.hold("busy");
   const errors = await Promise.all([
