@@ -39,6 +39,13 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, cha
 
         if (vouched.ms <= WAIT_MS_MAX)
             ttl_ms = max_of(ttl_ms, vouched.ms);
+        if (vouched.have_leases_ended && !vouched.is_given) {
+            snprintf(text, text_size,
+                     "--leases-ended also needs --old-ttl, set to the longest session TTL in use "
+                     "(at most 1h); nothing was changed. Run: " FL_SAME_COMMAND " --old-ttl %us",
+                     (ttl_ms + 999) / 1000);
+            return FL_E_INVALID;
+        }
         snprintf(text, text_size,
                  "clients may still rely on their leases for %.1f hours (lease_max) after the old "
                  "cluster stopped; nothing was changed. Stop these clients, or wait that long. "

@@ -155,7 +155,8 @@ static int compare_identity(const struct fl_store_files *files,
     return fl_store__refuse(fault, FL_E_WRONG_PEER, "%s belongs to %s, not to %s: %s",
                             files->directory, theirs, ours,
                             memcmp(found->cluster_id, files->identity.cluster_id, 16) != 0
-                                ? "it was made with another --cluster name"
+                                ? "it was made with another --cluster name. Use that name, or "
+                                  "empty the directory if this node has never joined a cluster"
                                 : "give each node its own directory");
 }
 

@@ -298,7 +298,7 @@ class Mistakes(Operator):
                      "placement replace us us-1:3362 --endpoints eu-1:3362"):
             for half in ("--old-ttl 40m", "--leases-ended"):
                 self.assertRegex(self.shell(f"fencelock {line} {half}", eu.endpoints()).stderr,
-                                 rf"fencelock {line.split()[0]} .* --leases-ended --old-ttl \d+s")
+                                 rf"fencelock {line.split()[0]} .*(?<!-ended) --leases-ended --old-ttl \d+s")
             self.assert_waits(f"{line} --old-ttl 40m --leases-ended", "Waiting 2400 s")
         self.assert_waits("restore alone.flb --node-id 1 --dir new --cluster bed --old-ttl 1s --leases-ended "
                           f"--peer 1=127.0.0.1:{us.peer_ports[1]}", "Waiting 1200 s")
