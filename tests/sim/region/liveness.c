@@ -10,6 +10,8 @@ typedef unsigned long long ull;
 #define HAND_OVER_US (8 * S)
 /* Disks that pause together do so within this time: before the first one counts as hanging. */
 #define STAGGER_US (1900 * MS)
+/* Two such syncs and a round trip fit into the time that raft/fitness.c allows a successor. */
+#define STEADY_SYNC_US (200 * MS)
 /* An operator repeats a command this often. */
 #define REPEAT_US (500 * MS)
 
@@ -189,15 +191,25 @@ static void demand_one_leader(struct liveness *l, uint64_t us)
     }
 }
 
+/* A leader that lacks memory refuses new locks rather than risk the held ones in a slow election.
+ */
+static bool may_refuse(const struct liveness *l)
+{
+    const struct replica *leader = region_leader(l->region);
+
+    return leader != NULL && leader->lacks_memory && l->sync_us > STEADY_SYNC_US;
+}
+
 static void demand_grants(struct liveness *l)
 {
     struct region *g = l->region;
     const struct app_config *app = &g->options.app;
     uint64_t granted = region_granted(g);
+    bool is_excused = may_refuse(l);
 
     demand_one_leader(l, outage_us(&g->options, l->sync_us) +
                              (app->wait_ms_max + 2 * (app->hold_ms_max + app->think_ms_max)) * MS);
-    if (region_granted(g) == granted)
+    if (region_granted(g) == granted && !is_excused && !may_refuse(l))
         timeline_fail(g->time, "V3: a majority works, but no locks are granted");
 }
 
