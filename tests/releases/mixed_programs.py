@@ -16,14 +16,24 @@ from rig import Dev
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
 USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
-# Their tests of Python that expect a behaviour which was corrected since (CHANGELOG.md).
+# Their tests that expect a behaviour which was corrected since (CHANGELOG.md).
 CORRECTED = {
     # The garbage collector released a lock while its work continued.
     "4a3fb76": {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"},
     # It asserts that `with` returns the lock object itself. On the second thread, that object must answer with the
     # second token, and the first hold with the first: they cannot be one object. Today's copy keeps the other checks.
     "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token"},
+    # A connection's timeout is now retryable.
+    "ee478d10": {"TestOnlyALossOrAnEndedTransactionIsRetryable"},
 }
+# These match the words of a message that was rewritten. Today's copies make the same checks with the new words.
+REWORDED = {
+    "test_a_misspelt_variable_is_named_once", "test_a_release_from_a_pool_warns_after_a_refused_request",
+    "test_the_holder_releases_without_a_warning_after_a_refused_request",
+    "test_zero_permits_warn_unless_they_are_the_default",
+}
+# It cancels a leader that may still be reporting its loss. Today's copy waits for that.
+RACY = {"TestLeadersFollowEachOther"}
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", *interface.packages.TARGETS]
 
@@ -47,10 +57,15 @@ class Mixed(unittest.TestCase):
             self.assertIn(str(old), listed)
             listed = listed.replace(str(old), str(new))
         tests = {test["name"]: test for test in json.loads(listed)}
-        python = tests["client_python"]["cmd"]
+        python, go = tests["client_python"]["cmd"], tests["client_go"]["cmd"]
+        left_out = RACY | (REWORDED | CORRECTED.get(build.parent.name, set()) if replaced else set())
+        go_sources = "".join(path.read_text() for path in build.parent.glob("**/*_test.go"))
+        go_cases = set(re.findall(r"func ((?:Test|Example)\w*)", go_sources)) - left_out
+        self.assertTrue(go_cases)
+        go.append(f"-test.run=^({'|'.join(go_cases)})$")  # Go 1.19 has no -test.skip
         if replaced:
             sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
-            cases = set(re.findall(r"def (test_\w+)", sources)) - CORRECTED.get(build.parent.name, set())
+            cases = set(re.findall(r"def (test_\w+)", sources)) - left_out
             python += [f"-k*.{case}" for case in cases]
         # A released tree has no git history, from which its tests could read the releases before it.
         inherited = {**os.environ, "FENCELOCK_RELEASES": released.CACHE}

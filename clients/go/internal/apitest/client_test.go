@@ -418,6 +418,7 @@ func TestLeadersFollowEachOther(t *testing.T) {
 	if third := <-leaders; third.Token() <= second.Token() || second.Token() <= first.Token() {
 		t.Error(first.Token(), second.Token(), third.Token())
 	}
+	waitForWaiter(t, a, "leader") // until then, the second leader would return its loss
 	cancel()
 	for i := 0; i < 2; i++ {
 		if err := <-ended; !errors.Is(err, context.Canceled) {
