@@ -14,9 +14,9 @@ class NewSetuptools(Case):
         """Builds the wheel as pip does from the repository. from_git.py also compiles the library."""
         top = self.directory()
         package = shutil.copytree(TOP / "clients/python", top / "clients/python")
-        for folder in "scripts", "clients/native", "build-library/src/client":
+        for folder in "scripts", "clients/native", "build-library/clients":
             (top / folder).mkdir(parents=True)
-        for file in "meson.build", "LICENSE", "build-library/src/client/libfencelock.so.1.0.0":
+        for file in "meson.build", "LICENSE", "build-library/clients/libfencelock.so":
             (top / file).touch()
         write_script(top / "scripts/check-deps", "exit 1")
         write_script(top / "clients/native/compile", "exit 0")
