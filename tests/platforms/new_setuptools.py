@@ -16,7 +16,8 @@ class NewSetuptools(Case):
         package = shutil.copytree(TOP / "clients/python", top / "clients/python")
         for folder in "scripts", "clients/native", "build-library/clients":
             (top / folder).mkdir(parents=True)
-        for file in "meson.build", "LICENSE", "build-library/clients/libfencelock.so":
+        for file in ("meson.build", "LICENSE", "build-library/clients/libfencelock.so",
+                     "build-library/clients/LICENSE.third-party"):
             (top / file).touch()
         write_script(top / "scripts/check-deps", "exit 1")
         write_script(top / "clients/native/compile", "exit 0")
