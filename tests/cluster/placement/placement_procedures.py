@@ -297,8 +297,10 @@ class Mistakes(Operator):
         for line in (f"restore alone.flb --cluster bed --node-id 1 --dir new --peer 1=127.0.0.1:{us.peer_ports[1]}",
                      "placement replace us us-1:3362 --endpoints eu-1:3362"):
             for half in ("--old-ttl 40m", "--leases-ended"):
-                self.assertRegex(self.shell(f"fencelock {line} {half}", eu.endpoints()).stderr,
-                                 rf"fencelock {line.split()[0]} .*(?<!-ended) --leases-ended --old-ttl \d+s")
+                said = self.shell(f"fencelock {line} {half}", eu.endpoints()).stderr
+                advised = said.partition(f": fencelock {line.split()[0]} ")[2]
+                self.assertEqual(advised.count("--leases-ended"), 1, said)
+                self.assertRegex(advised, r" --old-ttl \d+s")
             self.assert_waits(f"{line} --old-ttl 40m --leases-ended", "Waiting 2400 s")
         self.assert_waits("restore alone.flb --node-id 1 --dir new --cluster bed --old-ttl 1s --leases-ended "
                           f"--peer 1=127.0.0.1:{us.peer_ports[1]}", "Waiting 1200 s")
