@@ -84,7 +84,7 @@ const struct cli_command cli_restore = {
             "                             wait, which is safe only if all old lock holders\n"
             "                             have stopped\n"
             "  --leases-ended             confirm that no client still relies on a lease from\n"
-            "                             the old cluster. Pass --old-ttl with it. Otherwise,\n"
+            "                             the old cluster. Pass --old-ttl too. Without them,\n"
             "                             if the backup shows that leases were used, the\n"
             "                             restore waits for --lease-max, or fails if that is\n"
             "                             more than an hour\n"
