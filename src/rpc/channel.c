@@ -567,6 +567,30 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     return 0;
 }
 
+/* Whether the link takes over from one to the same endpoint, whose calls are still open. */
+static bool replaces_busy_link(const struct link *link)
+{
+    FL_LIST_EACH(at, &link->channel->links)
+    {
+        const struct link *other = FL_CONTAINER_OF(at, struct link, link);
+
+        if (!fl_list_is_empty(&other->calls) && strcmp(other->endpoint, link->endpoint) == 0)
+            return link == link->channel->current;
+    }
+    return false;
+}
+
+/* A server sends its SETTINGS unasked, so they can overtake the answers on an older connection
+ * whose path has only become slow. A resume would then end the working stream there. The
+ * acknowledgement of our SETTINGS takes a whole round trip, like those answers. */
+static void settings_received(struct link *link, bool is_acknowledgement)
+{
+    if (link->is_ready || (!is_acknowledgement && replaces_busy_link(link)))
+        return;
+    link->is_ready = true;
+    link_ready(link);
+}
+
 static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct link *link = user_data;
@@ -582,10 +606,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         end_if_answered(session, &frame->hd);
         break;
     case NGHTTP2_SETTINGS:
-        if ((frame->hd.flags & NGHTTP2_FLAG_ACK) == 0 && !link->is_ready) {
-            link->is_ready = true;
-            link_ready(link);
-        }
+        settings_received(link, (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0);
         break;
     case NGHTTP2_PING:
         if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0)

@@ -17,6 +17,15 @@ HOUR_MS = 3_600_000
 BEFORE_IDLE_PROBE_MS = 10_000
 
 
+class OnlyGreets(Proxy):
+    """Delivers all requests, but of the answers only the SETTINGS that the server sends unasked."""
+
+    def pump(self, pair, source, sink):
+        if source is pair[0]:
+            source.sendall(sink.recv(65536))
+            super().pump(pair, source, sink)
+
+
 class Frozen(Case):
     def test_a_watch_moves_on_after_nginx_has_retired_its_connection(self):
         site, ports = Site(self).create(), free_ports(2)
@@ -70,6 +79,21 @@ class Frozen(Case):
         client("describe", name="first").ok()
         slow.delay_s = 0
         client("acquire", name="second", lease=HOUR_MS, wait=0).ok()
+
+    def test_with_one_address_no_resume_ends_a_stream_that_has_only_turned_slow(self):
+        site = Site(self).create()
+        slow, slower = self.enterContext(Proxy(site.grpc)), self.enterContext(OnlyGreets(site.grpc))
+        path = self.enterContext(Proxy(slow.endpoint))
+        other, client = self.client(site.grpc), self.client(path.endpoint, ttl=HOUR_MS)
+        holder, first = acquire(other, "job").ok(), acquire(client, "first").ok()
+        path.target, slow.holds_answers = slower.endpoint, True
+        wait = acquire(client, "job")
+        wait_for(lambda: slower.connections > 1, "the end of the first attempt to connect")
+        slow.holds_answers = False
+        for turn in holder, wait, first:
+            turn.ok()("release").ok()
+        for each in other, client:
+            each("close").ok()  # while its node runs
 
     def test_a_slow_connection_is_not_replaced_for_each_call(self):
         site = Site(self).create()
