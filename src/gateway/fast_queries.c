@@ -10,6 +10,10 @@
 #include "protocol/page.h"
 #include "protocol/wire.h"
 
+/* After a third of this time without a response, the tier replaces the connection, which the locks
+ * also use. That leaves half of the query's timeout for a second attempt. */
+#define QUERY_TTL_MS (3 * REDIS_TIMEOUT_MS / 2)
+
 struct query {
     struct fl_fast_hold hold;
     struct fl_fast_link *link;
@@ -230,7 +234,7 @@ void fl_fast_link__query(struct fl_fast_link *link, const uint8_t *frame, size_t
     snprintf(query->identity, sizeof query->identity, "%.*s", FL_STR_ARGS(request.identity));
     query->hold = (struct fl_fast_hold){.name = query->name,
                                         .owner = "",
-                                        .ttl_ms = FL_TTL_MS_MIN,
+                                        .ttl_ms = QUERY_TTL_MS,
                                         .timeout_ms = REDIS_TIMEOUT_MS,
                                         .errors_ms = REDIS_ERRORS_MS};
     fl_arena_init(&arena);

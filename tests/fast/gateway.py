@@ -1,4 +1,5 @@
 """The fast tier for clients without the SDK, with real nodes and a real Redis server."""
+import contextlib
 import os
 import re
 import signal
@@ -192,6 +193,19 @@ class Gateway(unittest.TestCase):
             self.assertEqual(len(bed.lock(1).Describe(name="a", tier=FAST).holders), 1)
             wait_for(lambda: redis("EXISTS", "fencelock:strict"), "the gateway to keep its prefixes there")
             bed.lock(1).Release(session_id=session, name="a", fast_token=token)
+
+    def test_a_query_does_not_cut_the_connection_that_locks_use_to_a_slow_redis(self):
+        path = self.enterContext(Proxy(self.enterContext(Redis()).address))
+        bed = self.enterContext(Bed(nodes=1, options=["--redis", path.endpoint]))
+
+        def is_answered_on_the_same_connection():
+            before = path.connections
+            with contextlib.suppress(grpc.RpcError):
+                return not bed.lock(1).Describe(name="a", tier=FAST).held and path.connections == before
+
+        wait_for(is_answered_on_the_same_connection, "the gateway to connect")
+        path.delay_s = 0.4
+        wait_for(is_answered_on_the_same_connection, "a query that causes no new connection")
 
     def test_foreign_data_in_redis_does_not_crash_gateways(self):
         redis = self.enterContext(Redis())
