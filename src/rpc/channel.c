@@ -567,15 +567,16 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     return 0;
 }
 
-/* Whether the link takes over from one to the same endpoint, whose calls are still open. */
-static bool replaces_busy_link(const struct link *link)
+/* Whether the link takes over from one to the same endpoint, whose calls are still open, and the
+ * path has become much slower since that one was opened. */
+static bool replaces_slowed_link(const struct link *link)
 {
     FL_LIST_EACH(at, &link->channel->links)
     {
         const struct link *other = FL_CONTAINER_OF(at, struct link, link);
 
         if (!fl_list_is_empty(&other->calls) && strcmp(other->endpoint, link->endpoint) == 0)
-            return link == link->channel->current;
+            return link == link->channel->current && link->greeting_ms > 2 * other->greeting_ms;
     }
     return false;
 }
@@ -585,8 +586,13 @@ static bool replaces_busy_link(const struct link *link)
  * acknowledgement of our SETTINGS takes a whole round trip, like those answers. */
 static void settings_received(struct link *link, bool is_acknowledgement)
 {
-    if (link->is_ready || (!is_acknowledgement && replaces_busy_link(link)))
+    if (link->is_ready)
         return;
+    if (!is_acknowledgement) {
+        link->greeting_ms = fl_loop_now_ms(link->channel->loop) - link->dialed_ms;
+        if (replaces_slowed_link(link))
+            return;
+    }
     link->is_ready = true;
     link_ready(link);
 }
@@ -775,6 +781,7 @@ struct link *fl_rpc_link__new(struct fl_rpc_channel *ch, const char *endpoint)
     if (link == NULL)
         return NULL;
     link->channel = ch;
+    link->dialed_ms = fl_loop_now_ms(ch->loop);
     snprintf(link->endpoint, size, "%s%s", is_own_host ? OWN_HOST : "", endpoint + is_own_host);
     fl_rpc_probe__init(link);
     fl_list_init(&link->calls);

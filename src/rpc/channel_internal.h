@@ -43,7 +43,9 @@ struct link {
     struct fl_conn *conn;
     nghttp2_session *session; /* NULL until connected */
     struct fl_list calls;
-    bool is_ready; /* received the server's SETTINGS */
+    uint64_t dialed_ms;
+    uint64_t greeting_ms; /* from then until the server's SETTINGS */
+    bool is_ready;        /* calls can start */
     enum { PROBE_NONE, PROBE_OPEN, PROBE_OVERDUE } probe;
     bool is_probe_early;
     unsigned idle_ms;                  /* before a probe */

@@ -12,16 +12,18 @@ from rig import Haproxy, Nginx, Proxy, Site, free_ports, wait_for
 
 REQUESTS_BEFORE_GOAWAY = 5
 AFTER_EARLY_PROBE_S = 1.5
+BEFORE_CONNECT_TIMEOUT_S = 1.5
 AFTER_RECONNECT_S = 3
 HOUR_MS = 3_600_000
 BEFORE_IDLE_PROBE_MS = 10_000
 
 
 class OnlyGreets(Proxy):
-    """Delivers all requests, but of the answers only the SETTINGS that the server sends unasked."""
+    """Delivers all requests, but of the answers only the SETTINGS that the server sends unasked, and those late."""
 
     def pump(self, pair, source, sink):
         if source is pair[0]:
+            time.sleep(BEFORE_CONNECT_TIMEOUT_S)
             source.sendall(sink.recv(65536))
             super().pump(pair, source, sink)
 
