@@ -221,7 +221,8 @@ func (e *Election) Token() uint64 { return e.lock().Token() }
 // Progress tells the client that the leader is still working, which restarts the ElectionOptions.MaxHold timer.
 func (e *Election) Progress() { e.lock().Progress() }
 
-// Resign passes the leadership to the next candidate, and joins the end of the queue. It waits for at most Options.Timeout.
+// Resign passes the leadership to the next candidate, and joins the end of the queue. It waits for at most
+// Options.Timeout until the leadership is released.
 func (e *Election) Resign() error {
 	if t := e.term.Swap(nil); t != nil {
 		return t.end()

@@ -6,7 +6,7 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// HolderDetails extends [Holder] with the value, slot and kind of the hold.
+// HolderDetails extends [Holder] with further details, such as the [Value] that it attached and its permit number (slot).
 type HolderDetails struct {
 	Holder
 	Value    string
@@ -22,7 +22,7 @@ type Inspection struct {
 	Blockers []HolderDetails // clients that keep the lock unavailable without holding it (the oldest 100)
 }
 
-// NameDetails extends [NameInfo] with the value and kind of the oldest hold.
+// NameDetails extends [NameInfo] with details of the lock's oldest holder, such as the [Value] that it attached.
 type NameDetails struct {
 	NameInfo
 	Value, Kind string // as in HolderDetails

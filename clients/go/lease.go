@@ -25,9 +25,9 @@ func Lease(length time.Duration) LockOption {
 	}
 }
 
-// LeaseID sets the ID of a lease. If you also pass the [Lease] option, another process can repeat the acquire with
-// this ID and get the same lease. Without that option, the acquire only looks up an existing lease with this ID,
-// name and mode, and returns a *LockLost if there is none.
+// LeaseID sets the ID of a lease. Together with the [Lease] option, it creates the lease, and another process can
+// repeat the acquire with this ID to get the same lease. On its own, LeaseID creates nothing: the acquire looks up an
+// existing lease with this ID, name and mode, and returns a *LockLost if there is none.
 func LeaseID(id string) LockOption {
 	return func(o *lockOptions) {
 		if o.LeaseID = id; id == "" {

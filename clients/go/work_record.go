@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Commit reports whether a fenced transaction was committed under a lock that has been lost.
+// Commit tells you, after a lock is lost, whether a fenced transaction had been committed under that lock.
 type Commit string
 
 // If your work cannot check whether it is already done, retry it only after NotCommitted.

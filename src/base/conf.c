@@ -128,11 +128,9 @@ static bool is_pair_an_item(struct conf_reader *reader, bool is_key)
     bool is_item = !is_key || (has_pairs && (reader->is_open || reader->is_empty));
 
     if (is_key == has_pairs)
-        fl_text_warn(
-            &reader->text,
-            is_item
-                ? CONTINUES
-                : "is read as a setting: to continue the list above, end that line with a comma");
+        fl_text_warn(&reader->text, is_item ? CONTINUES
+                                            : "is read as a setting: to continue the list above, "
+                                              "end the previous line with a comma");
     return is_item;
 }
 

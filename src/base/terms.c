@@ -139,7 +139,8 @@ static const char *set_fault(struct fl_part first, const struct fl_terms *terms,
         n_permits += parts[i].mode == COUNTED ? fl_part_permits(parts[i]) : 0;
     }
     if (n_permits > FL_TERMS_RANGES_MAX)
-        return fault("locks.take", "must be at most 4000 for all names of a set together", ret_why);
+        return fault("locks.take",
+                     "must add up to at most 4000 permits for all names in one request", ret_why);
     return terms->newest_only ? fault("newest_only", "is not valid for a set", ret_why) : NULL;
 }
 

@@ -94,8 +94,8 @@ static void warn_about_prefix(struct fl_str prefix)
     if (doubt == NULL)
         doubt = fl_value_prefix_doubt(prefix);
     if (doubt == NULL && memchr(prefix.data, ',', prefix.len) != NULL)
-        doubt =
-            "has a comma, which is read as part of the prefix: each prefix needs its own command";
+        doubt = "has a comma, which is read as part of the prefix: run the command once for each "
+                "prefix";
     if (doubt != NULL)
         cli_error("warning: the argument %s", doubt);
 }
@@ -409,8 +409,8 @@ static const char *advice_for(const struct fl_error_info *error)
         return "To complete an interrupted move, run fencelock placement sync.";
     if (strcmp(error->reason, "NODE_STARTING") == 0)
         return "Try the other nodes with --endpoints. If this node logs \"is empty: waiting for a "
-               "cluster\", it has no data. If you restore a cluster that is one of several, set "
-               "`require_placement` first.";
+               "cluster\", it has no data. If you use several clusters, set `require_placement` on "
+               "its nodes before you restore this one.";
     if (strcmp(error->reason, "STRICT_ONLY") == 0)
         return "Use this lock without --tier fast.";
     if (strcmp(error->reason, "WRONG_CLUSTER") == 0)

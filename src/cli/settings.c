@@ -262,8 +262,8 @@ static void warn_about_environment(struct fl_warnings *warnings)
     if ((variable_value("FENCELOCK_KEY") != NULL ||
          variable_value("FENCELOCK_SERVER_NAME") != NULL) &&
         variable_value("FENCELOCK_CA") == NULL && variable_value("FENCELOCK_CERT") == NULL)
-        fl_warnings_add(warnings, "a key or server name alone does not turn on TLS: set "
-                                  "FENCELOCK_CA to a file, or to \"system\"");
+        fl_warnings_add(warnings, "setting only a client key or a server name does not turn on "
+                                  "TLS: set FENCELOCK_CA to a file, or to \"system\"");
 }
 
 int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char *why)

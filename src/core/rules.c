@@ -92,8 +92,8 @@ const char *fl_access_rule_fault(const struct fl_access_rule *rule)
     if (fl_str_has_control(rule->who) || fl_str_has_control(rule->prefix))
         return "has a control character";
     if ((rule->rights & FL_RIGHT_ADMIN) != 0 && rule->prefix.len != 0)
-        return "limits admin to a prefix: admin applies to the whole cluster, so the prefix must "
-               "be *";
+        return "limits the right \"admin\" to a prefix: that right applies to the whole cluster, "
+               "so the prefix must be *";
     return NULL;
 }
 

@@ -49,7 +49,8 @@ static const char *put_prefix(struct fl_options *o, const struct fl_option_value
     fault = fl_value_prefix(&prefix);
     warn_about(o, value, fl_value_prefix_doubt(prefix));
     if (fl_value_is(prefix, "all any " SWITCHES) && !value->is_quoted)
-        warn_about(o, value, "is taken literally: it matches names that begin with this word");
+        warn_about(o, value,
+                   "is not a keyword: it matches only names that begin with these letters");
     fl_buf_printf(plain, "%.*s%s", FL_STR_ARGS(prefix), equals != NULL ? equals : "");
     return fault;
 }
@@ -63,13 +64,14 @@ static const char *word_doubt(const struct row *row, struct fl_str text)
         return NULL;
     if (strcmp(row->name, "audit-log") == 0 && !fl_value_is(text, "none") &&
         fl_value_is(text, "- stdout stderr console syslog journal journald " SWITCHES))
-        return "is taken literally, as the name of a file: write \"log\" to use the normal log, or "
-               "\"none\" to turn the audit log off";
+        return "is not a keyword, and is taken literally as a file name: write \"log\" to use the "
+               "normal log, or \"none\" to turn the audit log off";
     if (is_path &&
         (text.data[0] == '~' || text.data[0] == '$' || fl_str_contains(text, FL_STR("${"))))
         return "has ~ or $, which is not expanded here: write the full path";
     if (fl_value_is(text, SWITCHES) && !(is_path && fl_value_is(text, "none")))
-        return "is taken literally, as a name: to turn the option off, remove it";
+        return "is not a keyword, and is taken literally: to turn the option off, remove the "
+               "option";
     return NULL;
 }
 
@@ -135,7 +137,7 @@ static int read_item(struct fl_options *o, const struct fl_option_value *value, 
     if (fault == NULL && (row->traits & PAIRS) != 0 &&
         contradicts_list(o->texts[fl_option_row_index(row)], item)) {
         if ((row->traits & PREFIX) != 0)
-            warn_about(o, value, "repeats a prefix: only the last number is used");
+            warn_about(o, value, "repeats a prefix: only the last limit for that prefix is used");
         else
             fault = "gives one ID twice, with different values: remove one";
     }

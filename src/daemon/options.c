@@ -489,8 +489,8 @@ static const struct row rows[] = {
      "every node"},
     {"auto-replace", set_small_number, AT(auto_replace_ms), 0, INT32_MAX, TIME, "TIME", "0",
      "a time up to 24d, such as 10m; 0 for never",
-     "automatically rebuild a node that returns with an empty directory after being unreachable "
-     "for this long. 0 turns this off"},
+     "if a node was unreachable for at least this long and returns with an empty directory, "
+     "automatically rebuild its data from the other nodes. 0 turns this off"},
     {"commit-interval", set_small_number, AT(commit_interval_ms), 0, 100, TIME | RELOADS, "TIME",
      "0", "a time from 0 to 100ms",
      "minimum time between disk writes under load; higher values save writes but add latency"},

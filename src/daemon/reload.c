@@ -139,7 +139,7 @@ static void log_failure(const struct fl_reload *reload)
 {
     fl_error("daemon", "cannot reload the settings, keeping the old ones: %s", reload->look.why);
     if (reload->now->credentials != NULL)
-        fl_warn("daemon", "until this error is corrected, removed credentials stay valid");
+        fl_warn("daemon", "removed credentials stay valid until you correct this error");
 }
 
 static void release(struct fl_reload *reload)

@@ -166,8 +166,8 @@ void fl_settings_warn(const struct fl_settings *settings)
     if (state_of(settings->tls_peers).n_revocation_lists != 0 &&
         state_of(settings->tls_clients).n_revocation_lists == 0)
         fl_warn("daemon",
-                "the revocation lists in %s apply only to nodes: add the revocation lists for "
-                "clients to %s",
+                "the revocation lists in %s cover only the certificates of nodes: add the "
+                "revocation lists for clients to %s",
                 o->tls_ca, o->tls_client_ca);
     /* The cluster keeps the rules of another process, or of an earlier start. */
     if (o->rules == NULL && (is_served || o->credentials != NULL))

@@ -44,8 +44,9 @@ static const struct fl_fast_fault faults[FL_FAST_CAUSES] = {
                             "the server is busy with a long script"},
     [FL_FAST_CAUSE_DISK] = {"disk", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
                             "the server cannot write to its disk"},
-    [FL_FAST_CAUSE_SLOT_MOVING] = {"slot_moving", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
-                                   "a slot is moving; if this lasts, run redis-cli --cluster fix"},
+    [FL_FAST_CAUSE_SLOT_MOVING] =
+        {"slot_moving", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
+         "in Redis Cluster, a slot is moving; if this lasts, run redis-cli --cluster fix"},
     [FL_FAST_CAUSE_CLUSTER_DOWN] = {"cluster_down", FL_FAST_TRY_LATER, FL_E_UNREACHABLE,
                                     "the Redis Cluster does not serve all slots"},
     [FL_FAST_CAUSE_MIXED_SERVERS] =
@@ -57,10 +58,11 @@ static const struct fl_fast_fault faults[FL_FAST_CAUSES] = {
          "one lock: unset it, or list the gateways' primaries as THEIR_NAME=HOST:PORT"},
     [FL_FAST_CAUSE_FOREIGN] =
         {"foreign", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
-         "the server lacks the cluster's ID. If it has just restarted, try again. Otherwise, it is "
-         "not the Redis server that the gateways use"},
-    [FL_FAST_CAUSE_PROXY] = {"proxy", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
-                             "the server is sharded behind a proxy: turn on its Redis Cluster API"},
+         "this Redis server lacks the Fencelock cluster's ID. If it has just restarted, try again. "
+         "Otherwise, it is not the Redis server that the gateways use"},
+    [FL_FAST_CAUSE_PROXY] =
+        {"proxy", FL_FAST_REFUSE, FL_E_UNSUPPORTED,
+         "this Redis is a proxy for several shards: turn on the Redis Cluster API of the service"},
     [FL_FAST_CAUSE_SCRIPT] = {"script", FL_FAST_SEND_TEXT, FL_E_INTERNAL, ""},
     [FL_FAST_CAUSE_OTHER] = {"other", FL_FAST_REFUSE, FL_E_INTERNAL, ""},
 };

@@ -228,11 +228,11 @@ static void explain_acquire(struct fl_outcome *outcome, const struct fl_acquire_
         fl_outcome_set_text(outcome, reason, "%s (%.*s)", fl_reasons[reason].sentence,
                             FL_STR_ARGS(reply->split));
     else if (reason == FL_REASON_MODE_CONFLICT && reply->mode == FL_MODE_COUNTED)
-        fl_outcome_set_text(
-            outcome, reason,
-            "the name is in use in mode counted with limit %u: use the same mode and limit. To use "
-            "a different limit, set a wait time (the cluster must be at format level 4 or later)",
-            reply->limit);
+        fl_outcome_set_text(outcome, reason,
+                            "the name is in use as a counted lock with limit %u: use the same mode "
+                            "and limit. With a different limit, your request must have a wait time "
+                            "(the cluster must be at format level 4 or later)",
+                            reply->limit);
     else if (reason == FL_REASON_MODE_CONFLICT)
         fl_outcome_set_text(outcome, reason,
                             "the name is in use in mode %s: use the same mode, or repeat the "
@@ -252,8 +252,8 @@ static void explain_stale_release(struct fl_outcome *outcome)
     fl_outcome_set_text(
         outcome, outcome->reason,
         "the token is no longer current, or belongs to a different lock. If your hold has ended, "
-        "stop the work, and do not try another token. If you should still hold the lock, nothing "
-        "was released: check the name, and send a fast lock's token as fast_token");
+        "stop the work, and do not try another token. If you believe that you still hold the lock, "
+        "nothing was released: check the name, and send a fast lock's token as fast_token");
 }
 
 static void explain_result(struct fl_outcome *outcome, const struct fl_reply *reply)
@@ -285,8 +285,8 @@ static void explain_result(struct fl_outcome *outcome, const struct fl_reply *re
                             (unsigned long long)current);
     else if (reason == FL_REASON_NAME_MOVING)
         fl_outcome_set_text(outcome, reason,
-                            "names are moving to another cluster, which may grant them "
-                            "already: retry shortly");
+                            "this lock is moving to another cluster, which might already be "
+                            "granting it: retry shortly");
 }
 
 /* Adds details from the reply. */

@@ -88,8 +88,8 @@
     X(OLD_PLACEMENT, FAILED_PRECONDITION,                                                          \
       "the placement table has changed since you read it: read it again, and repeat your edit")    \
     X(OTHER_PLACEMENT, FAILED_PRECONDITION,                                                        \
-      "this cluster is not in the placement table, or has the table of another service. If you "   \
-      "have just restored it, run `fencelock placement replace`")                                  \
+      "this cluster is not listed in the placement table, or belongs to another Fencelock "        \
+      "service. If you have just restored this cluster, run `fencelock placement replace`")        \
     X(UNSAFE_PLACEMENT, FAILED_PRECONDITION,                                                       \
       "this cluster holds locks that the new table assigns to another cluster: stop the clients "  \
       "that hold them, then run `fencelock placement sync`")                                       \

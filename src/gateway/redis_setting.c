@@ -83,8 +83,8 @@ static void update_state(struct fl_gateway *gateway)
                 redis->refusal);
     if (state == FL_REDIS_COUNTS && redis->state == FL_REDIS_DIFFERS)
         fl_warn("redis",
-                "serving fast locks: the cluster now uses %s. If the old servers still run, stop "
-                "them: clients that connect directly to Redis can still hold locks there",
+                "serving fast locks: the cluster now uses %s. If the old Redis servers still run, "
+                "stop them: clients that connect directly to Redis can still hold locks there",
                 redis->counting[0] != '\0' ? redis->counting : "no Redis");
     redis->state = state;
     tell_fast_tier(gateway);

@@ -91,7 +91,7 @@ static void on_offered(struct fl_routed_request *routed, enum fl_routed_result h
         offer->state == FL_OFFER_OPEN) {
         offer->state = FL_OFFER_TOO_LARGE;
         fl_warn("gateway",
-                "the rules file with serial %llu is not applied yet: rules above 256 KiB need "
+                "the rules file with serial %llu is not applied yet: a file above 256 KiB needs "
                 "format level 2. Upgrade and start all nodes, or shorten the file",
                 serial);
     }

@@ -34,7 +34,9 @@ static void read_serial(struct parser *parser)
         !fl_text_word(text, &number) ||
         !fl_str_to_number(number.text, SERIAL_MAX, &parser->serial) || parser->serial == 0 ||
         fl_text_has_word(text))
-        fl_text_refuse(text, "must be the serial number of the rules, from 1 up: serial 1");
+        fl_text_refuse(
+            text,
+            "must be the serial number of the rules, which is 1 or more, for example: serial 1");
 }
 
 /* Removes a wildcard. A doubtful word keeps the meaning that allows less. */
@@ -43,8 +45,8 @@ static struct fl_str read_pattern(struct fl_text *text, struct fl_str word, bool
     if (!is_quoted)
         fl_text_refuse(text, fl_value_prefix(&word));
     if (!is_quoted && fl_value_is(word, "all any everyone everybody everything none"))
-        fl_text_warn(text, "has a word that is taken literally, as a name: write * to match "
-                           "everything, or quote the word if it is a name");
+        fl_text_warn(text, "has a word such as \"all\" that is taken literally, as a name: write * "
+                           "to match everything. If you do mean that name, quote it");
     else if (!is_quoted && memchr(word.data, ',', word.len) != NULL)
         fl_text_warn(text, "has a comma, which is read as part of a name: add a space after it if "
                            "you meant a list, or quote the name if not");
@@ -62,8 +64,8 @@ static void add_identity(struct parser *parser, const struct fl_text_word *word)
     if (!word->is_quoted && fl_str_equal(word->text, FL_STR("anonymous")))
         rule.who.len = 0;
     else if (fl_value_is(word->text, "anonymous"))
-        fl_text_warn(text, "matches only a client that authenticates with this name: to match "
-                           "unauthenticated clients, write anonymous in lower case without quotes");
+        fl_text_warn(text, "is read as a client's name, not as a keyword: to match unauthenticated "
+                           "clients, write anonymous in lower case without quotes");
     else if (word->text.len == 0)
         fl_text_refuse(text,
                        "has an empty identity: write anonymous for clients without authentication");
@@ -193,7 +195,8 @@ static const char *read_rule(struct parser *parser)
     while (word.has_comma && fl_text_word(text, &word))
         add_identity(parser, &word);
     if (fl_value_is(word.text, "serial") && strspn(text->at, "0123456789") != 0)
-        return "repeats the serial number: keep only the first line, and raise its number";
+        return "repeats the serial number: remove this line, and raise the number in the first "
+               "serial line";
     while (fl_text_word(text, &word)) {
         unsigned rights = read_rights(word.text);
 
@@ -204,8 +207,8 @@ static const char *read_rule(struct parser *parser)
         if (rights == 0)
             return "has an unknown right: use acquire, read, watch, force, admin or all";
         if (!needs_right && word.has_comma)
-            return "has a word that may be a right or a prefix: put commas between all rights, or "
-                   "quote the prefix";
+            return "has a word that could be either an access right or a prefix: put commas "
+                   "between all rights, or quote the prefix";
         parser->rights |= rights;
         needs_right = word.has_comma;
     }

@@ -67,8 +67,8 @@ static const struct kind
          "Start or restart the node. If it is gone for good, run `fencelock node replace`."},
     two_clusters = {"TWO_CLUSTERS",
                     "Stop all nodes of the older cluster, and empty their directories. To find "
-                    "them, run `fencelock status --json` with one node at a time in --endpoints. "
-                    "The older cluster has the lower `token`."},
+                    "those nodes, run `fencelock status --json` with one node at a time in "
+                    "--endpoints. The older cluster shows the lower value in the field `token`."},
     node_needed = {"NODE_DOWN", "Start or restart the node."},
     node_cut_off = {"NODE_CUT_OFF", "Read the node's log, and check the network to its peer port."},
     node_lags = {"NODE_LAGS", "Do not stop any other node. If the lag persists, check the node's "
@@ -91,9 +91,8 @@ static const struct kind
                         "little of it, so releasing them will not help." KEEP_OTHERS},
     memory_of_leases = {"MEMORY_FULL", "Add memory, or take fewer leases: each lease uses memory "
                                        "for ten minutes after its end." KEEP_OTHERS},
-    states_differ =
-        {"STATES_DIFFER",
-         "Start the nodes that are down. The node with the wrong state then stops itself."},
+    states_differ = {"STATES_DIFFER", "Start the nodes that are down. A node whose state differs "
+                                      "from the majority then stops itself."},
     zones = {"ZONES", "See the zone of each node with `fencelock node ls`."},
     versions = {"MIXED_VERSIONS", "Finish the upgrade, one node at a time."},
     move_open = {"MOVE_OPEN",
@@ -106,15 +105,15 @@ static const struct kind
                    "replaced, restart its nodes without `confirm_placement`."},
     replaced = {"REPLACED", "Give clients the endpoints of another cluster, and stop these nodes."},
     redis_down = {"REDIS_DOWN", "Start or repair the Redis server. Strict locks are not affected."},
-    redis_not_shared =
-        {"REDIS_NOT_SHARED",
-         "Set `redis` to an address that leads to the same server from every host. If you use "
-         "local proxies for one shared server, allow the INFO command through them."},
-    redis_differs =
-        {"REDIS_DIFFERS",
-         "Give all gateways the same `redis`, `redis_database` and `redis_prefix`. If they reach "
-         "one server at different addresses, give it a common name with NAME=HOST:PORT. If you "
-         "have just changed servers, this warning clears when the old locks have expired."},
+    redis_not_shared = {"REDIS_NOT_SHARED",
+                        "Set `redis` to an address that leads to the same server from every host. "
+                        "If each host has a local proxy for one shared server, let the INFO "
+                        "command pass, so that gateways can identify the server."},
+    redis_differs = {"REDIS_DIFFERS",
+                     "Give all gateways the same `redis`, `redis_database` and `redis_prefix`. If "
+                     "they reach one server at different addresses, write it in `redis` as "
+                     "NAME=HOST:PORT, with the same NAME everywhere. If you have just changed "
+                     "servers, this warning clears when the old locks have expired."},
     invalid_file = {"FILES_NOT_APPLIED", "Find the error in that process's log, and correct it."},
     refused_rules = {"FILES_NOT_APPLIED",
                      "Read that process's log. Raise the serial number in the master copy of the "
@@ -133,8 +132,9 @@ static const struct {
     const struct kind *kind;
     const char *text; /* follows the name of the process */
 } unapplied_files[FL_UNAPPLIED_KINDS] = {
-    [FL_UNAPPLIED_SETTINGS] = {&invalid_file,
-                               "cannot reload its settings: removed credentials stay valid there"},
+    [FL_UNAPPLIED_SETTINGS] =
+        {&invalid_file,
+         "cannot reload its settings, so removed credentials stay valid in that process"},
     [FL_UNAPPLIED_RULES] = {&refused_rules, "has a rules file that is not in force"},
     [FL_UNAPPLIED_TLS] = {&invalid_file, "cannot load its new TLS files, and uses the old ones"},
     [FL_UNAPPLIED_CERTIFICATE] = {&untrusted,
@@ -459,11 +459,12 @@ static void review_voters(struct review *r)
                             lost, quorum.voters));
         return;
     } else if (follower != NULL) {
-        verdict->summary = (char *)"no leader from here: other nodes may still grant locks";
+        verdict->summary =
+            (char *)"this endpoint cannot reach a leader: other nodes may still grant locks";
         add_problem(r, CRITICAL, &leader_cut_off,
                     text_of(r,
-                            "no leader can be reached from here, but node %" PRIu64
-                            " follows node %" PRIu64 " as its leader",
+                            "no leader can be reached from this endpoint, but node %" PRIu64
+                            " reports node %" PRIu64 " as its leader",
                             follower->node_id, follower->leader_id));
         return;
     } else {
@@ -599,7 +600,8 @@ static void review_leader(struct review *r)
 
     if (quorum.committing < quorum.majority && quorum.lagging == 0 &&
         only_full_disks_hang(r->status))
-        add_refusal(r, &disk_full, "too many voters have no space even for releases, or are down");
+        add_refusal(r, &disk_full,
+                    "too many voters are down, or have no space on disk even to release a lock");
     else if (quorum.committing < quorum.majority)
         add_refusal(r, quorum.lagging != 0 ? &node_lags : &disk_hangs,
                     quorum.lagging != 0 ? "too many voters lag, cannot write, or are down"
@@ -617,11 +619,12 @@ static void review_leader(struct review *r)
         add_refusal(r, &unplaced, "this cluster is not in the placement table");
     else if (strcmp(leader->refusal, unconfirmed.name) == 0)
         add_refusal(r, &unconfirmed,
-                    "no other cluster has confirmed that this cluster was not replaced");
+                    "this cluster may have been replaced: no other cluster has confirmed that it "
+                    "is current");
     if (r->facts->is_moving)
         add_problem(r, WARNING, &move_open,
-                    "a move between clusters is unfinished: the free locks that it covers cannot "
-                    "be acquired");
+                    "a move between clusters is unfinished: the locks that are being moved cannot "
+                    "be acquired while they are free");
     if (leader->zone_warning[0] != '\0')
         add_problem(r, WARNING, &zones, leader->zone_warning);
     for (size_t i = 0; i < leader->n_other_redis; i++)

@@ -40,17 +40,16 @@ int fl_token_floor(uint64_t wall_ms, uint64_t known, uint64_t min_token, uint64_
                  "behind: set the clock; nothing was changed");
     } else if (floor < known) {
         snprintf(why, why_size,
-                 "tokens may have reached %" PRIu64
-                 ", but new tokens are derived from this machine's clock, and would be lower than "
-                 "that. Check the clock, or give --min-token with a value above every token that "
-                 "the old cluster issued; nothing was changed",
+                 "the old cluster's tokens may have reached %" PRIu64
+                 ", but new tokens are derived from this machine's clock, and would be lower. "
+                 "Check the clock, or give --min-token with a value above every token that the old "
+                 "cluster issued; nothing was changed",
                  known);
     } else if (floor > FL_TOKEN_FLOOR_MAX) {
-        snprintf(
-            why, why_size,
-            "the first token would be above the maximum, %" PRIu64
-            ", which would leave too few tokens for future locks: check %s; nothing was changed",
-            FL_TOKEN_FLOOR_MAX, floor == line ? "the clock of this machine" : "--min-token");
+        snprintf(why, why_size,
+                 "the new cluster's first token would be above the maximum, %" PRIu64
+                 ". Too few tokens would be left for future locks: check %s; nothing was changed",
+                 FL_TOKEN_FLOOR_MAX, floor == line ? "the clock of this machine" : "--min-token");
     } else {
         *ret_floor = floor;
         return FL_OK;

@@ -122,7 +122,7 @@ const char *fl_handshake_refusal(const void *data, size_t len)
 
     if (fl_reader_u32(&r) == MAGIC) {
         if (fl_reader_u16(&r) != FL_HANDSHAKE_VERSION && !fl_reader_failed(&r))
-            return "its release uses another protocol version";
+            return "it runs a version of Fencelock with an incompatible protocol";
         if (is_rest_of_old_greeting(&r))
             return "it runs an earlier release (a5448a7), which cannot work with this one: stop "
                    "it, keep its data, and see `fencelock convert --help`";

@@ -13,7 +13,8 @@
     "is unknown, because another backup began, the node restarted, or the client paused for a "    \
     "minute. Start a new backup"
 #define EXPIRED "has expired, because newer snapshots replaced its data: start a new backup"
-#define UNREAD  "has expired, because the node's disk could not be read for a minute: check the disk"
+#define UNREAD                                                                                     \
+    "was abandoned, because the node's disk could not be read for a minute: check the disk"
 
 /* NULL: no client waits for the start of a backup. */
 static struct pending *waiting_request(const struct fl_node *node)

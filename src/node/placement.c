@@ -122,7 +122,8 @@ bool fl_node__lacks_permit(struct fl_node *node, struct link *link,
         fl_node__refuse_invalid(node, link, request,
                                 request->type == FL_REQ_LIST ? "prefix" : "name",
                                 "is not granted here yet, because this cluster requires a "
-                                "placement table: run `fencelock placement replace` or `apply`");
+                                "placement table: after a restore, run `fencelock placement "
+                                "replace`, and otherwise `fencelock placement apply`");
         return true;
     }
     if (table == NULL)

@@ -164,7 +164,7 @@ static void explain_set(struct fl_quota_refusal *refusal, struct fl_str name)
     size_t len = strlen(refusal->why);
 
     snprintf(refusal->why + len, sizeof refusal->why - len,
-             ". Each name of a set counts separately, and %.*s exceeds the quota",
+             ". Each name in the request counts separately, and %.*s exceeds the quota",
              FL_STR_ARGS(name));
 }
 

@@ -79,8 +79,9 @@ FL_SERVE(describe)
 
     /* A gateway that knows this alias applies it, and removes it from the request. */
     if (q->has_waiters_max_case != 0) {
-        fl_node__refuse_invalid(node, link, request, "waiters_max",
-                                "is unknown to this gateway: upgrade it, or use page_size");
+        fl_node__refuse_invalid(
+            node, link, request, "waiters_max",
+            "is not supported by this gateway: upgrade the gateway, or use page_size instead");
         return;
     }
     reading_begin(&reading, node, request, &response);

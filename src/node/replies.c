@@ -423,7 +423,8 @@ static void refuse_release(struct fl_node *node, struct pending *p,
 
     if (is_lease)
         fl_node__refuse_invalid(node, p->link, &request, "lease_id",
-                                "is missing: this token belongs to a lease, so call ReleaseLease");
+                                "is missing: this token belongs to a lease, which you must release "
+                                "with ReleaseLease and its ID");
     else
         fl_node__deny_release(node, p->link, &request);
     fl_node__pending_free(node, p);

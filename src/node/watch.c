@@ -628,7 +628,8 @@ static const char *continue_from(const struct fl_node *node, struct watch *watch
     if (watch->from_index <= node->watches.lost_index)
         return "the changes since that index were deleted: start without an index";
     if (watch->from_index < fl_tenure_start(&node->tenure, watch->name, watch->is_prefix).index)
-        return "names have moved between clusters since that index: start without an index";
+        return "the watched locks have moved between clusters since that log index: start without "
+               "an index";
     if (watch->from_index > node->applied_index)
         return "that index is not in the log: start without an index";
     while (chunk != NULL && chunk->last_index < watch->from_index)

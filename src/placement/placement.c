@@ -138,7 +138,7 @@ static const char *read_share(struct parser *parser, struct fl_str text, unsigne
         return "names an unknown cluster: its `cluster` line must come earlier in the file";
     if (!fl_str_to_number(digits, FL_PLACEMENT_SLOTS_MAX, &n) || n == 0 ||
         n + *slots > FL_PLACEMENT_SLOTS_MAX)
-        return "has too many slots: the weights of a prefix's clusters (such as the 3 in eu*3) "
+        return "has invalid weights: the weights of a prefix's clusters (such as the 3 in eu*3) "
                "must add up to between 1 and 64";
     *slots += (unsigned)n;
     parser->shares[parser->n_shares++] = (struct share){(uint8_t)cluster, (uint8_t)*slots};
@@ -259,7 +259,7 @@ static const char *settle(struct parser *parser)
             const char *a = parser->lines[i - 1].text.data, *b = parser->lines[i].text.data;
 
             parser->fault_at = a > b ? a : b;
-            return "a prefix or name has two lines";
+            return "a prefix or name is listed on two lines";
         }
         if (set->n++ == 0)
             set->lines = &parser->lines[i];

@@ -354,7 +354,8 @@ static const char *goal_fault(const struct fl_member_list *list,
     const struct fl_member_info *old = fl_member_list_find(list, order->replaces);
 
     if (order->replaces == order->node_id)
-        return "cannot replace itself at another address: give the new node another ID";
+        return "cannot be replaced by a node with the same ID at another address: give the new "
+               "node another ID";
     if (member != NULL && strcmp(member->address, order->address) != 0)
         return "is already a member, at another address";
     if (member != NULL && member->role == FL_MEMBER_VOTER && !goal.votes)

@@ -65,9 +65,8 @@ void fl_advise_lone_node(char *why, size_t size)
 
     if (remedy != NULL)
         snprintf(remedy, size - (size_t)(remedy - why),
-                 ". Keep the damaged directory: the settings list too few other nodes to rebuild "
-                 "it. Run "
-                 "`fencelock restore` with this directory if `fencelockd --check-backup` accepts "
-                 "it, or else with a backup. If the cluster does have more nodes, see "
-                 "docs/operations/recovery.md instead");
+                 ". Keep the damaged directory, because too few other nodes are configured to "
+                 "rebuild this node. Run `fencelock restore` on this directory if it passes "
+                 "`fencelockd --check-backup`, or else on a backup. If the cluster does have more "
+                 "nodes, see docs/operations/recovery.md instead");
 }

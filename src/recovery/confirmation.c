@@ -192,8 +192,8 @@ static void log_notice(const struct fl_identity_effects *effects, const char *fa
     case FL_NOTICE_REPLACED:
         fl_error("daemon",
                  "this cluster was replaced or removed: version %" PRIu64
-                 " of the placement table does not list it. It now refuses strict locks and ends "
-                 "the sessions of its holders. Stop all nodes of this cluster",
+                 " of the placement table does not list it. This cluster now refuses strict locks, "
+                 "and ends the sessions that hold any. Stop all nodes of this cluster",
                  effects->absent_from);
         break;
     }

@@ -77,11 +77,12 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
         return r;
     if (is_copy && fl_machine_placement(source->machine) != NULL &&
         may_be_mistaken(restore, source)) {
-        snprintf(why, WHY_BYTES,
-                 "the cluster in this backup was not named \"%.100s\". To restore that cluster, "
-                 "pass its name as --cluster. To make a test copy, give it an unused name and "
-                 "address, or clients could mistake it for a real cluster; nothing was changed",
-                 restore->cluster);
+        snprintf(
+            why, WHY_BYTES,
+            "this backup is not from a cluster named \"%.100s\". To restore it, pass its original "
+            "name as --cluster. To make a test copy, choose an unused name and address, or clients "
+            "could mistake the copy for a real cluster; nothing was changed",
+            restore->cluster);
         return FL_E_INVALID;
     }
     if (is_copy)

@@ -110,7 +110,7 @@ struct fl_rpc_status fl_rpc_response_status(const struct fl_rpc_response *respon
         status.code = code_of_http(response->http_status);
         snprintf(text, text_size, "%s answered HTTP %d: %s", endpoint, response->http_status,
                  status.code == FL_RPC_UNAVAILABLE
-                     ? "check the proxy there, and the node behind it"
+                     ? "check the proxy at that address, and the node behind it"
                      : "is this a gRPC port? If there is a proxy, check that it allows the call");
     } else {
         status.code = code_of_reset(reset_code);

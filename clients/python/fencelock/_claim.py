@@ -53,8 +53,8 @@ def claim(execute: Union[Session, Connection, AlchemyConnection, Callable[[Liter
     A claim normally protects one transaction. If you pass a SQLAlchemy session, its later transactions are protected
     too, until you release the lock.
 
-    With a session, call claim() before you change any loaded object: it raises FenceError if such a change is waiting
-    to be flushed. It flushes new objects, and makes the session reload all objects when you next use them."""
+    With a SQLAlchemy session, call claim() before you change any loaded object: an unflushed change raises FenceError.
+    claim() flushes new objects, and makes the session reload all objects when you next use them."""
     refuse_pool(execute)
     if _async_session(execute) is not None or async_connection(execute):
         raise TypeError("an asynchronous session or connection needs `await fencelock.aio.claim(...)`")

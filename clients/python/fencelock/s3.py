@@ -82,8 +82,9 @@ def delete(client: Any, lock: Grant, bucket: str, key: str) -> None:
 
 
 def read(client: Any, bucket: str, key: str) -> bytes:
-    """Returns the object's data without the token line. You do not need a lock. Errors from boto3's get_object() are
-    passed on."""
+    """Returns the object's data, without the first line, in which the fence stores the token.
+
+    You do not need a lock. Errors from boto3's get_object() are passed on."""
     return _Version.of(client.get_object(Bucket=bucket, Key=key)).data
 
 

@@ -151,8 +151,8 @@ static bool check_no_successor(const char *directory, struct dirent **newer, int
 
         free(other);
         if (is_of_successor) {
-            cli_error("refused: restore.cluster selects the backup %s, but %s is newer and comes "
-                      "from a different cluster. restore.cluster may be left over from an earlier "
+            cli_error("refused: restore.cluster selects the backup %s, but the newer backup %s has "
+                      "another cluster ID. restore.cluster may be left over from an earlier "
                       "restore. Set restore.file to the backup that you want; no node was stopped",
                       strrchr(path, '/') + 1, newer[i]->d_name);
             return false;

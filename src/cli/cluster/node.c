@@ -281,12 +281,13 @@ static const char *left_of_addition(const struct node_command *o, const struct c
         return view->join_error;
     if (node->directories != 0 && !node->is_reachable && strcmp(node->address, o->address) == 0)
         return "is not reachable, but is a member. Start it with its own directory, or with an "
-               "empty one if its data is lost. If it runs, the leader's log names the cause";
+               "empty one if its data is lost. If it is already running, the leader's log names "
+               "the cause";
     if (!node->is_reachable || strcmp(node->address, o->address) != 0)
         return "is not reachable, or cannot join yet. Check that the address is its peer port, "
-               "that it has this ID, and that its directory is empty, even if it was a member "
-               "before. The leader's log or its own names the cause, unless another membership "
-               "change is in progress";
+               "that the node has this ID, and that its directory is empty, even if it was a "
+               "member before. Look for the cause in the logs of the leader and the node. Another "
+               "membership change may also be in progress";
     if (o->stays_standby && node->is_voter)
         return "is a voter";
     if (node->directories > 1 || (o->votes && !node->is_voter))

@@ -270,8 +270,8 @@ static struct kube_step refuse_less_security(const struct kube_state *s)
     if (s->wants_tls || !s->pods[highest(those(s, would_lose_security))].has_tls)
         return step_of(
             KUBE_REFUSE, 0,
-            "this change removes accessSecret. The cluster would keep its access rules, but reject "
-            "every credential. Did you forget to pass your Helm values?" UNCHANGED);
+            "this change removes accessSecret, so the cluster would reject every credential while "
+            "its access rules still apply. Did you forget to pass your Helm values?" UNCHANGED);
     return step_of(
         KUBE_REFUSE, 0,
         "this change turns off TLS, which would cause an outage. Did you forget to pass your Helm "
@@ -337,11 +337,12 @@ static struct kube_step remove_surplus(const struct kube_state *s)
                        "nodes 1 to %u would have no majority: node %u is down (%s)" UNCHANGED,
                        s->nodes, down, trouble_of(s, down));
     if (has_spare_voter(s, KUBE_NODES_MAX) && !has_spare_voter(s, s->nodes))
-        return step_of(KUBE_REFUSE, 0,
-                       "with only nodes 1 to %u, one more failure would cause an outage, because "
-                       "node %u is down (%s). Repair it first. To accept that risk, run "
-                       "\"fencelock node remove %u\", and repeat this change" UNCHANGED,
-                       s->nodes, down, trouble_of(s, down), highest(surplus & working));
+        return step_of(
+            KUBE_REFUSE, 0,
+            "after scaling down to nodes 1 to %u, one more failure would cause an outage, because "
+            "node %u is down (%s). Repair that node first. To scale down anyway, run \"fencelock "
+            "node remove %u\", and repeat this change" UNCHANGED,
+            s->nodes, down, trouble_of(s, down), highest(surplus & working));
     return step_of(KUBE_REMOVE, KUBE_BIT(node), "removing node %u from the cluster", node);
 }
 
@@ -469,10 +470,10 @@ static struct kube_step restart_next(const struct kube_state *s, unsigned outdat
         return refuse_beside_stranded(highest(those(s, is_stranded)));
     down = (down | those(s, needs_machine)) & ~KUBE_BIT(node);
     if (down != 0)
-        return step_of(KUBE_WAIT, 0, "node %u is down (%s), so node %u must not restart",
+        return step_of(KUBE_WAIT, 0, "node %u is down (%s), so node %u must not restart yet",
                        highest(down), trouble_of(s, highest(down)), node);
     if (s->other_voter_down != 0)
-        return step_of(KUBE_WAIT, 0, "node %u is down, so node %u must not restart",
+        return step_of(KUBE_WAIT, 0, "node %u is down, so node %u must not restart yet",
                        s->other_voter_down, node);
     return step_of(s->pods[node].phase == KUBE_READY && !budget_is_spent(s) ? KUBE_EVICT
                                                                             : KUBE_RESTART,
@@ -493,10 +494,10 @@ static struct kube_step refuse_uneven_zones(const struct kube_state *s, unsigned
 {
     return step_of(
         KUBE_REFUSE, 0,
-        "zone \"%s\" has %u of the %u nodes, and another zone has %u. The zone with fewer nodes "
-        "needs one more machine with room for a node. First delete the StatefulSet (its pods would "
-        "block drains) and its empty volume claims. Then add the machine, and repeat the command. "
-        "For other choices, see \"Zones and machines\" on the Kubernetes page of the manual%s%s",
+        "zone \"%s\" has %u of the %u nodes, and another zone has %u, so the nodes are unevenly "
+        "spread. Add a machine to the zone with fewer nodes. Before that, delete the StatefulSet "
+        "(its pods would block drains) and its empty volume claims. Then repeat the command. For "
+        "other choices, see \"Zones and machines\" on the Kubernetes page of the manual%s%s",
         s->pods[crowded].zone, count(those_in_zone_of(s, crowded)), s->nodes, fewest,
         s->scout_why[0] != '\0'
             ? ". For the scout pod, which tests for unused zones, the scheduler reports: "
@@ -532,7 +533,7 @@ static struct kube_step form_cluster(const struct kube_state *s)
                        "the scout pod, which tests for unused zones, cannot be scheduled (%s)",
                        s->scout_why);
     return step_of(KUBE_SCOUT, KUBE_BIT(crowded),
-                   "the scout pod is checking whether there is a zone without a node");
+                   "scheduling a test pod, to find out whether any zone has no Fencelock node");
 }
 
 static struct kube_step refuse_second_cluster(const struct kube_state *s)
@@ -592,7 +593,8 @@ struct kube_step kube_plan_after(const struct kube_state *s)
         return refuse_less_security(s);
     if (those(s, switches_tls) != 0)
         return step_of(KUBE_RESTART, those(s, switches_tls),
-                       "nodes with and without TLS cannot work together: restarting them at once");
+                       "nodes with and without TLS cannot work together, so all nodes restart at "
+                       "the same time");
     if (those(s, has_other_peers) != 0)
         return step_of(KUBE_KEEP, those(s, has_other_peers), "the running nodes need no restart");
     if (those(s, is_outdated_and_idle) != 0)
@@ -626,7 +628,7 @@ static struct kube_step await_successor(const struct kube_state *s, const char *
         return done;
     return step_of(KUBE_WAIT, 0,
                    "an interrupted restore has started cluster %s, which has no leader. To replace "
-                   "this new cluster too, use --set-string restore.cluster=%s",
+                   "that cluster by restoring again, use --set-string restore.cluster=%s",
                    id, id);
 }
 

@@ -133,7 +133,9 @@ static int take_step_for(struct job *job, enum kube_action action, unsigned node
     if (action == KUBE_SCOUT)
         return result_of_api(&r->api, kube_zones_scale_scout(&r->api, r->name, 1), why);
     if (action == KUBE_EVICT && !is_still_as_examined(r, node)) {
-        snprintf(why, KUBE_WHY_BYTES, "the pod of node %u has just changed", node);
+        snprintf(why, KUBE_WHY_BYTES,
+                 "the pod of node %u has changed since it was checked, so it is checked again",
+                 node);
         return FL_E_AGAIN;
     }
     if (action == KUBE_EVICT)
@@ -229,7 +231,7 @@ static int check_node_options(const struct kube_release *r)
 
     fl_buf_deinit(&output);
     if (!is_valid)
-        return cli_error("refused: no node would start with these settings");
+        return cli_error("refused: these settings are invalid, so no node would start");
     if (certificate != NULL && !has_name_of_nodes(certificate, r->name))
         return cli_error("refused: the nodes would refuse each other, because their certificate "
                          "lacks the name \"%s\"",

@@ -184,7 +184,7 @@ static int check_remainder(struct cli_common *common, const char *path, int file
         fl_description_free(described);
         if (is_held)
             return cli_error("the file %s stores a lease that lost one of its locks but still "
-                             "holds %s: release it first",
+                             "holds %s: release that lease first",
                              path, set.names[i]);
     }
     return 0;
@@ -211,9 +211,10 @@ static int check_ended(struct cli_common *common, const struct lock_request *req
     if (*ret_is_held)
         return 0;
     return cli_error("the file %s already stores a lease on %s: %s", path, record->name,
-                     record->is_original ? "extend or release that lease"
-                                         : "it is a copy of the original file, so check that no "
-                                           "other job uses the lease before you release it");
+                     record->is_original
+                         ? "extend or release that lease"
+                         : "this file is a copy of the one that was first written, so check that "
+                           "no other job uses the lease before you release it");
 }
 
 int cli_check_earlier_lease(struct cli_common *common, const struct lock_request *request,
@@ -427,7 +428,7 @@ static int report_grant(struct lease_wait *wait, struct fl_lock *lock)
     wait->record.token = fl_lock_token(lock);
     cli_format_slots(request, lock, &wait->record.slots);
     if (!keeper_add_grant(wait->file, &wait->record))
-        return cli_error("cannot write the token to %s: %s. The lease is held: %srelease it",
+        return cli_error("cannot write the token to %s: %s. You still hold the lease: %srelease it",
                          wait->path, strerror(errno), advice_to_repeat(request));
     if (wait->common->json)
         cli_print_json(lease_json(lock, wait->path));
@@ -581,8 +582,8 @@ const struct cli_command cli_extend = {
             "on any host, but you must authenticate as the identity that took the lease.\n"
             "Without --lease, the command only checks that the lease is still held.\n"
             "\n"
-            "The output says how much longer you can rely on the lease. That time includes a\n"
-            "safety margin of 3 %, because clocks run at slightly different speeds.\n"
+            "The output says how much longer you can rely on the lease. A safety margin of\n"
+            "3 % is already subtracted, because clocks run at slightly different speeds.\n"
             "\n"
             "Options:\n"
             "  --lease TIME               hold the lock for at least TIME from now (1s to\n"

@@ -581,7 +581,8 @@ static void report_stuck(const struct supervisor *s, bool is_over)
 
     cli_error("cannot kill %s%s; %s %s%s", descendants_list(list, sizeof list),
               is_kill_denied ? ", which runs as another user" : "",
-              is_over ? "it still runs, without the lock" : "until it exits, it keeps the lock",
+              is_over ? "it still runs, without the lock"
+                      : "until that process exits, it keeps the lock",
               s->options->name, is_kill_denied ? SUDO_ADVICE : "");
 }
 

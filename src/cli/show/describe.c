@@ -152,7 +152,7 @@ static void print_text(const struct fl_description *d, json_t *json)
     else
         remove_limits(json);
     if (d->lock_delay_left_ms > 0 && !is_blocked)
-        printf("no new holder for %s (minimum hold or lock delay)\n",
+        printf("nobody else can acquire it for %s (minimum hold or lock delay)\n",
                cli_format_duration(d->lock_delay_left_ms, closed));
     if (!d->is_held) {
         puts(is_blocked ? "not held, but blocked" : "free");
@@ -213,9 +213,9 @@ static void add_other_tier(const struct cli_common *common, const char *name,
     else if (strcmp(state, "held") == 0)
         cli_error("the %s lock of this name is held: see it with --tier %s", other, other);
     else
-        cli_error(
-            "no answer about the %s lock of this name, so it may be held: check with --tier %s",
-            other, other);
+        cli_error("cannot check the %s lock that has the same name, so it may be held: check with "
+                  "--tier %s",
+                  other, other);
 }
 
 static void note_missing_redis(const struct cli_common *common)

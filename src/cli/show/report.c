@@ -37,7 +37,7 @@ json_t *cli_verdict_json(const struct fl_cluster_status *status)
     if (verdict == NULL && cli_leader(status) == NULL)
         return bare_verdict("critical", "no leader: no locks are granted");
     if (verdict == NULL)
-        return bare_verdict("unknown", "no verdict: this endpoint runs an earlier release");
+        return bare_verdict("unknown", "health unknown: this endpoint runs an earlier release");
     problems = json_array();
     for (size_t i = 0; i < verdict->n_problems; i++) {
         const struct fl_problem *problem = &verdict->problems[i];

@@ -110,8 +110,8 @@ static void advise_on_others(const json_t *clusters)
 
         if (json_string_length(json_object_get(cluster, "error")) != 0)
             cli_error("cluster %s needs attention: run `fencelock status` with its --endpoints. If "
-                      "it is lost, restore it with `require_placement` set, and then run "
-                      "`fencelock placement replace`",
+                      "the cluster is lost, set `require_placement` on its nodes, restore it, and "
+                      "then run `fencelock placement replace`",
                       json_string_value(json_object_get(cluster, "name")));
     }
 }

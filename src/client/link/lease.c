@@ -211,7 +211,9 @@ static int adopt_names(struct fl_hold *hold, const Fencelock__V1__ExtendLeaseRes
         n_matched++;
     }
     if (n_matched < request->n_members)
-        return fl_error_set_invalid(error, "lease_id", "belongs to a lease on other names");
+        return fl_error_set_invalid(
+            error, "lease_id",
+            "belongs to a lease that holds other locks: use the names with which it was acquired");
     if (fl_hold_set_members(hold, parts, n) < 0)
         return fl_error_set_nomem(error);
     for (unsigned i = 0; i < n; i++)

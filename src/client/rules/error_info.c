@@ -139,12 +139,13 @@ static const struct {
     [FL_LOST_SESSION_UNKNOWN] = {"session_unknown",
                                  "the lock was lost while the client was disconnected"},
     [FL_LOST_NO_PROGRESS] = {"no_progress", "no progress was reported for max_hold_ms"},
-    [FL_LOST_SECOND_HOLDER] = {"second_holder", "Redis granted the lock to another client before "
-                                                "this lease ended: both held it for a time"},
+    [FL_LOST_SECOND_HOLDER] = {"second_holder",
+                               "Redis granted the lock to another client before this lease ended, "
+                               "so two clients held the lock for a time"},
     [FL_LOST_STRICT_ONLY] = {"strict_only", "fast locks are no longer allowed for this name"},
     [FL_LOST_CREDENTIAL] = {"credential",
-                            "the lease expired: the credential is no longer accepted"},
-    [FL_LOST_CLOSED] = {"closed", "the session was closed, or its lock released by another call"},
+                            "the lease expired, because the credential is no longer accepted"},
+    [FL_LOST_CLOSED] = {"closed", "the session was closed, or another call released the lock"},
     [FL_LOST_CLIENT_CLOSED] = {"client_closed", "the client was closed while it held the lock"},
     [FL_LOST_FORKED] = {"forked",
                         "the lock was acquired before fork(), and belongs to the parent process"},

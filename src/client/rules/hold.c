@@ -249,7 +249,7 @@ static void on_refused(struct fl_hold *hold, const struct fl_hold_event *event)
     if (fl_request_is_too_new(&hold->request, &error))
         fl_error_set(&error, FL_E_UNSUPPORTED, "UNSUPPORTED", "%s: upgrade all nodes and gateways",
                      fl_terms_take_several(&hold->request.terms)
-                         ? "several permits at once need release 0.3.0"
+                         ? "taking several permits at once needs servers of release 0.3.0 or later"
                          : "this endpoint runs release 0.1.0, which lacks sets, leases, values, "
                            "newest-only and "
                            "minimum holds above 10 minutes");

@@ -283,7 +283,8 @@ void fl_request_unused_grant(const struct fl_client_request *request, struct fl_
                  "used, so no work has run%s",
                  request->name,
                  request->terms.min_hold_ms != 0
-                     ? ": its minimum hold may keep all clients out; check with fencelock describe"
+                     ? ": if it was granted, nobody can acquire it until its minimum hold ends; "
+                       "check with fencelock describe"
                      : ": acquire the lock again");
 }
 

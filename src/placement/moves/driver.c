@@ -453,8 +453,8 @@ static void name_kept_clusters(const struct driver *d)
     for (unsigned i = 0; i < d->table->n_clusters; i++)
         if (fl_placement_find_name(d->task->wanted, d->table->clusters[i].name) < 0)
             fl_driver__say(d,
-                           "Cluster %.*s stays in the table, because names are in use there: keep "
-                           "it running, and remove it once those locks are released.",
+                           "Cluster %.*s stays in the table, because it still has locks in use: "
+                           "keep it running, and remove it once those locks are released.",
                            FL_STR_ARGS(d->table->clusters[i].name));
 }
 

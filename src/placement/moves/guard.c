@@ -117,10 +117,11 @@ static int check_state(const struct driver *d, struct fl_placed_cluster cluster,
 
     if (state->table != NULL &&
         state->table->id != (d->table != NULL ? d->table->id : d->task->random))
-        return fl_driver__fail(d, FL_E_EXISTS,
-                               "cluster %.*s belongs to the placement table of another service, or "
-                               "another operator has just created a table",
-                               FL_STR_ARGS(cluster.name));
+        return fl_driver__fail(
+            d, FL_E_EXISTS,
+            "cluster %.*s already has a different placement table: it belongs to another Fencelock "
+            "service, or another operator has just created a table",
+            FL_STR_ARGS(cluster.name));
     if (known >= 0 && !fl_str_equal(d->table->clusters[known].name, cluster.name))
         return fl_driver__fail(d, FL_E_INVALID,
                                "%.*s is the cluster %.*s under a new name: clusters cannot be "

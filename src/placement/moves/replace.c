@@ -58,11 +58,12 @@ static int check_not_replaced(const struct driver *d, const struct fl_placed_clu
         fl_placement_find(state->table, state->instance) < 0 ||
         fl_placement_find(d->table, state->instance) >= 0 || d->task->is_old_stopped)
         return FL_OK;
-    return fl_driver__fail(d, FL_E_EXISTS,
-                           "an old cluster, which was replaced, is running again at %.*s: stop it, "
-                           "and point the endpoints at its successor. If the successor is lost for "
-                           "good, give --old-is-stopped; nothing was changed",
-                           FL_STR_ARGS(successor->endpoints));
+    return fl_driver__fail(
+        d, FL_E_EXISTS,
+        "an old cluster, which was replaced, is running again at %.*s: stop it, and point the "
+        "endpoints at its successor. If the successor is lost for good, give --old-is-stopped to "
+        "confirm that the successor has stopped; nothing was changed",
+        FL_STR_ARGS(successor->endpoints));
 }
 
 /* Another cluster's backup has that one's access rules, and knows no TTL or lease of the lost one.
@@ -79,9 +80,9 @@ static int check_origin(const struct driver *d, const struct fl_placed_cluster *
         return FL_OK;
     return fl_driver__fail(
         d, FL_E_CONFLICT,
-        "the new cluster %.*s was restored from a backup of %.*s, so it lacks the leases and "
-        "access rules of the lost cluster %.*s. Check the endpoints and the backup, or give "
-        "--protection-may-differ; nothing was changed",
+        "the new cluster %.*s was restored from a backup of %.*s, which is probably the wrong "
+        "backup: it lacks the leases and access rules of the lost cluster %.*s. Check the "
+        "endpoints and the backup, or give --protection-may-differ; nothing was changed",
         FL_STR_ARGS(heir->name), FL_STR_ARGS(table->clusters[origin].name),
         FL_STR_ARGS(heir->name));
 }
@@ -153,9 +154,9 @@ static int check_wanted(const struct driver *d)
     if (d->wanted->n_clusters == d->table->n_clusters &&
         fl_placement_has_same_prefixes(d->table, d->wanted))
         return FL_OK;
-    return fl_driver__fail(
-        d, FL_E_CONFLICT,
-        "the coordinator was restored: run `fencelock placement replace` before other changes");
+    return fl_driver__fail(d, FL_E_CONFLICT,
+                           "the coordinator, which manages the placement table, was restored from "
+                           "a backup: run `fencelock placement replace` before other changes");
 }
 
 static int check_clusters(const struct driver *d, const struct replacement *rep)
@@ -247,10 +248,11 @@ static int prepare_heirs(struct driver *d, struct replacement *rep)
     if (r < 0 || n_heirs == 0)
         return r;
     if (n_heirs == d->table->n_clusters)
-        fl_driver__say(d,
-                       "Warning: this placement table comes from a backup, and may be outdated. If "
-                       "a cluster was added after the backup, interrupt now, and repeat with that "
-                       "cluster's --endpoints. Otherwise two clusters would grant its locks.");
+        fl_driver__say(
+            d,
+            "Warning: this placement table comes from a backup, and may be outdated. If a cluster "
+            "was added after the backup, two clusters would grant the same locks. In that case, "
+            "interrupt now, and repeat the command with the added cluster in --endpoints.");
     r = find_floor(d, rep);
     return r < 0 ? r : outwait_holders(d, rep);
 }

@@ -234,7 +234,7 @@ time.sleep({PATIENCE})"""
         run.tool.terminate()
         wait_for(lambda: "cannot forward signal 15 to the command" in run.said(), "the first warning")
         run.tool.kill()
-        wait_for(lambda: "which runs as another user; until it exits, it keeps the lock" in run.said(), "the warning")
+        wait_for(lambda: "which runs as another user; until that process exits, it keeps the lock" in run.said(), "the warning")
         self.assertEqual((self.fake.holders("L"), len(run.processes())), ([1], 1))
         run.kill_command()
         run.await_end(self)

@@ -231,7 +231,7 @@ class Certificates(Programs):
     def test_a_revocation_list_in_the_wrong_file_is_reported(self):
         ca, crl = self.revoke()
         done = self.check(NODE + TLS, TLS_CA=self.write("both", ca + crl), TLS_CLIENT_CA="certs/ca.crt")
-        self.assertIn("apply only to nodes", done.stderr)
+        self.assertIn("cover only the certificates of nodes", done.stderr)
         self.write("certs/node-1.crt", (self.dir / "certs/node-1.crt").read_text() + crl)
         self.assertIn("has no effect", self.check(NODE + TLS, code=64).stderr)
 

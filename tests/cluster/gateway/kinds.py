@@ -138,7 +138,7 @@ class Kinds(unittest.TestCase):
             self.assertFalse(older.result().granted)
             stub.ReleaseLease(lease_id=held.lease_id)
             self.assertTrue(newer.result().granted)
-            self.assertRaisesRegex(grpc.RpcError, "Each name of a set counts separately, and . exceeds the quota",
+            self.assertRaisesRegex(grpc.RpcError, "Each name in the request counts separately, and . exceeds the quota",
                                    lease, stub, "b", "c", client="other")
 
     def test_a_watch_names_the_client_of_an_ended_lease(self):

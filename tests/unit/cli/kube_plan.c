@@ -349,7 +349,7 @@ TEST(a_cluster_forms_only_if_it_is_spread_evenly)
     expect_refusal(first_install("abcbb", KUBE_UNUSED_ZONE_NONE),
                    "\"b\" has 3 of the 5 nodes, and another zone has 1");
     expect_refusal(first_install("aaaab", KUBE_UNUSED_ZONE_NONE), "\"a\" has 4");
-    expect_refusal(first_install("aaabc", KUBE_UNUSED_ZONE_NONE), "needs one more machine");
+    expect_refusal(first_install("aaabc", KUBE_UNUSED_ZONE_NONE), "Add a machine to the zone");
 }
 
 TEST(fewer_than_three_zones_are_enough_only_if_there_is_no_other)

@@ -677,8 +677,8 @@ TEST_WITH(a_refused_credential_is_no_lost_lock, struct sim *sim)
         if (sim->session.stream == FL_STREAM_OPENING)
             down(sim, FL_E_CREDENTIAL, "CREDENTIAL_EXPIRED");
     }
-    assert_non_null(
-        strstr(sim->said, "L lost: the lease expired: the credential is no longer accepted\n"));
+    assert_non_null(strstr(
+        sim->said, "L lost: the lease expired, because the credential is no longer accepted\n"));
 }
 
 /* C10: the server does not know the session. */

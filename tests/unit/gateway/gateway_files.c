@@ -113,7 +113,7 @@ TEST(a_fault_in_the_rules_names_its_line)
         {"serial 1\nserial 2", "line 2 repeats the serial"},
         {"serial 1\na write x/", "line 2 has an unknown right"},
         {"serial 1\na read,,watch x/", "line 2 has an unknown right"},
-        {"serial 1\na admin x/", "line 2 limits admin to a prefix"},
+        {"serial 1\na admin x/", "line 2 limits the right \"admin\" to a prefix"},
         {"serial 1\na read \"x/", "line 2 has a quote that is not closed"},
         {"serial 1\na read x\"y\"", "line 2 has a quote inside a word"},
         {"serial 1\n\"\" read x/", "line 2 has an empty identity"},

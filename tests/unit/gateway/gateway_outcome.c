@@ -330,7 +330,7 @@ TEST(a_mode_conflict_names_the_present_mode)
     assert_non_null(strstr(outcome.status.message, "17"));
     counted.acquire.details = FL_STR("\x7a\3gpu"); /* busy_name */
     fl_outcome_of(&outcome, FL_ROUTED_REPLIED, &counted);
-    assert_non_null(strstr(outcome.status.message, "gpu: the name is in use in mode counted"));
+    assert_non_null(strstr(outcome.status.message, "gpu: the name is in use as a counted lock"));
 }
 
 TEST(reasons_are_distinct_and_their_sentences_fit_a_trailer)

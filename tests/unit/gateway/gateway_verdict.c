@@ -282,8 +282,8 @@ TEST_WITH(a_leader_that_only_this_gateway_misses_may_still_grant, struct rig *ri
     rig->nodes[0]->error = "cut off";
     rig->nodes[0]->role = "";
     rig->nodes[2]->leader_id = 1;
-    expect_verdict(rig,
-                   "critical; no leader from here: other nodes may still grant locks; NO_LEADER");
+    expect_verdict(rig, "critical; this endpoint cannot reach a leader: other nodes may still "
+                        "grant locks; NO_LEADER");
     assert_null(strstr(first_step(rig), "restore"));
     stop_node(rig, 1);
     expect_verdict(rig, "critical; no leader: no locks are granted; NO_LEADER; NODE_DOWN");

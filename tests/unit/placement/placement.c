@@ -128,13 +128,13 @@ TEST(invalid_tables_are_refused_with_their_line)
         {HEAD,
          "no cluster is assigned to the names that match no prefix: add a line `prefix * CLUSTER`"},
         {HEAD "prefix * eu\nprefix us/ us\nprefix us/* eu\n",
-         "a prefix or name has two lines: the second is line 7"},
+         "a prefix or name is listed on two lines: the second is line 7"},
         {HEAD "prefix * mars\n",
          "line 5 names an unknown cluster: its `cluster` line must come earlier in the file"},
-        {HEAD "prefix * eu*0\n", "line 5 has too many slots: the weights of a prefix's clusters "
+        {HEAD "prefix * eu*0\n", "line 5 has invalid weights: the weights of a prefix's clusters "
                                  "(such as the 3 in eu*3) must add up to between 1 and 64"},
         {HEAD "prefix * eu*60 us*5\n",
-         "line 5 has too many slots: the weights of a prefix's clusters (such as the 3 in eu*3) "
+         "line 5 has invalid weights: the weights of a prefix's clusters (such as the 3 in eu*3) "
          "must add up to between 1 and 64"},
         {HEAD "cluster us x:1\n", "line 5 repeats the name of a cluster"},
         {HEAD "cluster x x:1 id=00000000000000e1\n", "line 5 repeats the ID of a cluster"},

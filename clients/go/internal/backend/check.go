@@ -82,7 +82,7 @@ func checkParts(parts []wire.Part) error {
 		}
 	}
 	if len(parts) > 1 && permits > 4000 {
-		return invalid("take", "must be at most 4000 for all names of a set together")
+		return invalid("take", "must add up to at most 4000 permits for all names in one request")
 	}
 	return nil
 }

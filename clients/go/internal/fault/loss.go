@@ -12,8 +12,8 @@ var (
 	SessionUnknown = Cause{"session_unknown", "the lock was lost while the client was disconnected"}
 	Forgotten      = Cause{"session_unknown", "the fast tier lost the lock"}
 	NoProgress     = Cause{"no_progress", "no progress was reported for max_hold_ms"}
-	BadCredential  = Cause{"credential", "the lease expired: the credential is no longer accepted"}
-	SessionClosed  = Cause{"closed", "the session was closed, or its lock released by another call"}
+	BadCredential  = Cause{"credential", "the lease expired, because the credential is no longer accepted"}
+	SessionClosed  = Cause{"closed", "the session was closed, or another call released the lock"}
 	ClientClosed   = Cause{"client_closed", "the client was closed while it held the lock"}
 	LeaseOver      = Cause{"lease_ended", "the lease has run out, or somebody has ended it"}
 )

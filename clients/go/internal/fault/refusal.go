@@ -31,7 +31,7 @@ func FromRefusal(request *wire.AcquireRequest, answer *wire.AcquireResponse) err
 func UnusedGrant(request *wire.AcquireRequest) error {
 	result := "acquire the lock again"
 	if request.MinHold != 0 {
-		result = "its minimum hold may keep all clients out; check with fencelock describe"
+		result = "if it was granted, nobody can acquire it until its minimum hold ends; check with fencelock describe"
 	}
 	return New(Unreachable, "UNUSED_GRANT",
 		"%s may have been granted while the cluster did not answer. The grant was not used, so no work has run: %s", request.Name, result)
@@ -77,7 +77,7 @@ func clientName(name string) string {
 func TooNew(request *wire.AcquireRequest) *Error {
 	problem := "this endpoint runs release 0.1.0, which lacks sets, leases, values, newest-only and minimum holds above 10 minutes"
 	if request.TakesSeveral() {
-		problem = "several permits at once need release 0.3.0"
+		problem = "taking several permits at once needs servers of release 0.3.0 or later"
 	}
 	return New(Unsupported, "UNSUPPORTED", "%s: upgrade all nodes and gateways", problem)
 }

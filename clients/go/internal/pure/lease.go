@@ -156,7 +156,7 @@ func (l *lease) find(ctx context.Context) error {
 	for _, part := range l.wanted.Locks {
 		held, isHeld := byName[part.Name]
 		if !isHeld {
-			return fault.NewInvalid("lease_id", "lease_id belongs to a lease on other names")
+			return fault.NewInvalid("lease_id", "lease_id belongs to a lease that holds other locks: use the names with which it was acquired")
 		}
 		if held.Mode != part.Mode || held.Limit != part.Limit {
 			return fault.NewInvalid("lease_id", "lease_id belongs to a lease with another mode or limit: use the mode and limit with which it was acquired")

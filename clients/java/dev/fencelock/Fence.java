@@ -111,7 +111,7 @@ public final class Fence {
     }
 
     /**
-     * Returns a fence that waits at most this long for another holder's transaction to end. By default,
+     * Returns a copy that waits at most this long for another holder's transaction to end. By default,
      * {@link #claim} and {@link #join} wait for twice the client's TTL, and {@code run} and {@code call} wait
      * indefinitely.
      */
@@ -168,8 +168,8 @@ public final class Fence {
      * Checks the tokens of shared locks and semaphores again. Call it just before you commit a transaction that
      * began with {@link #claim(Connection)}. For exclusive locks, this method does nothing.
      *
-     * <p>A new writer normally waits for your transaction to end. The very first writer of a resource does not, so it
-     * may have changed the data while you were reading. This second check detects that.
+     * <p>A new writer normally waits for your transaction to end. But if nobody has ever written to the resource, the
+     * first writer does not wait, and may change the data while you are reading. This second check detects that.
      */
     public void recheck(Connection connection) {
         if (!sharedClaims().isEmpty())
@@ -209,9 +209,9 @@ public final class Fence {
     }
 
     /**
-     * Like {@link #claim(Connection)}, but fails if the transaction has already run a statement, because it may have
-     * read outdated data. Earlier statements are allowed only if the lock is exclusive and its token was already
-     * claimed, for example by the method that called yours.
+     * Like {@link #claim(Connection)}, but also checks that nothing was read before the claim, because such data may
+     * be outdated. The call succeeds in two cases: it is the transaction's first statement, or the lock is exclusive
+     * and its token was already claimed, for example by the method that called yours.
      */
     public void join(Connection connection) {
         joining(() -> {

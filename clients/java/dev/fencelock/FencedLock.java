@@ -89,8 +89,8 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     }
 
     /**
-     * Undoes one {@link #lock} call, and releases the lock when none is left. The call counts even if it throws, so
-     * do not repeat it.
+     * Undoes one {@link #lock} call, and releases the lock when all such calls are undone. The call is undone even if
+     * {@code unlock} throws, so do not retry it.
      */
     @Override
     public void unlock() {
@@ -118,7 +118,8 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
 
     /**
      * Returns the calling thread's fencing token, which stays the same in nested {@link #lock} calls. To create a
-     * {@link Fence}, use {@link #hold} instead, so that a loss can report whether your transaction committed.
+     * {@link Fence}, pass it the result of {@link #hold} rather than this token. If the lock is lost, the exception
+     * then tells you whether your transaction committed.
      */
     public long token() {
         return hold().token();

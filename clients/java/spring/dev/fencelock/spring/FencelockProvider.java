@@ -78,7 +78,7 @@ public final class FencelockProvider implements ExtensibleLockProvider {
 
     /**
      * Tries to acquire the job's lock, and returns an empty result if the lock is busy. Throws Unavailable if the
-     * cluster does not answer, in which case the job may not run on any replica.
+     * cluster does not answer, in which case it is possible that no replica runs the job.
      */
     @Override
     public Optional<SimpleLock> lock(LockConfiguration configuration) {

@@ -70,8 +70,8 @@ public final class SpringFence {
     }
 
     /**
-     * @deprecated Use {@link #fence(Lock)}. If a change to a detached JPA entity is lost, this method only logs an
-     * error, and the transaction still commits.
+     * @deprecated Use {@link #fence(Lock)}. With {@code claim}, a change to a detached JPA entity can go unsaved:
+     * it only logs an error, and the transaction still commits.
      */
     @Deprecated
     public static void claim(Lock lock) {
@@ -79,8 +79,8 @@ public final class SpringFence {
     }
 
     /**
-     * @deprecated Use {@link #fence(Fence)}. If a change to a detached JPA entity is lost, this method only logs an
-     * error, and the transaction still commits.
+     * @deprecated Use {@link #fence(Fence)}. With {@code claim}, a change to a detached JPA entity can go unsaved:
+     * it only logs an error, and the transaction still commits.
      */
     @Deprecated
     public static void claim(Fence fence) {
