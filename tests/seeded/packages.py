@@ -12,7 +12,6 @@ import shutil
 import sys
 import tempfile
 
-from frameworks.java import toolchain
 from rig import BUILD, ROOT, run
 from seeded import package_bugs
 
@@ -57,6 +56,8 @@ def with_variables(**variables):
 
 
 def spring_classes(copy):
+    from frameworks.java import toolchain  # needs database drivers, which `make lint` does not install
+
     run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{toolchain.CORE}:{toolchain.libraries('boot3')}",
         *copy.rglob("*.java"), timeout=SECONDS)
     return with_variables(SEEDED_CLASSES=str(copy), ONLY="Change|SavedEntity")
