@@ -206,9 +206,9 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, cha
              "`fencelock placement replace` with the --endpoints of another cluster.");
     if (r == FL_OK && !fl_restore_is_copy(&restore, &source) &&
         fl_machine_placement(source.machine) == NULL && !restore.needs_table)
-        puts("This backup has no placement table, so the new cluster grants locks of any name. If "
-             "the\nold cluster joined other clusters after the backup was taken, start all nodes "
-             "with --require-placement.");
+        puts("This backup has no placement table, so the new cluster grants locks of any name.\n"
+             "If the old cluster was later set up to share the lock names with other clusters,\n"
+             "start all nodes with --require-placement.");
     if (r == FL_OK && fl_restore_is_copy(&restore, &source) && restore.has_redis)
         fputs("Warning: if this copy uses the old cluster's Redis, it shares its fast locks with "
               "that cluster.\n"

@@ -17,8 +17,8 @@ __all__ = ["claim", "put", "update", "delete"]
 
 
 def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Dict[str, Any]:
-    """Records the lock's token in the item, and creates the item if necessary. Returns the item without the token.
-    Raises LockLost if the item already has a higher token."""
+    """Records the lock's token in the DynamoDB item with this key, and creates the item if necessary. Returns the
+    item's other attributes. Raises LockLost if the item already has a higher token."""
     own = _item_claim(table, lock, key)
     response = _send(table, own, key, lambda: table.update_item(
         Key=key, UpdateExpression=f"SET {TOKEN} = :token", ExpressionAttributeValues={":token": own.token},

@@ -541,16 +541,18 @@ static struct kube_step refuse_second_cluster(const struct kube_state *s)
     unsigned survivor = highest(those(s, has_data));
 
     if (survivor != 0)
-        return step_of(
-            KUBE_REFUSE, 0,
-            "most volumes of cluster %s are empty, and a new cluster would grant locks that "
-            "are still held. Check that the right volumes are mounted. The volume of node %u "
-            "has survived, and is usually newer than a backup: restore from it, as in "
-            "\"Restore\" on the Kubernetes page of the manual. To use a backup instead, "
-            "add --set-string restore.cluster=%s",
-            s->cluster_id, survivor, s->cluster_id);
+        return step_of(KUBE_REFUSE, 0,
+                       "most volumes of cluster %s are empty. The chart does not start over, "
+                       "because a new cluster would grant locks that "
+                       "are still held. Check that the right volumes are mounted. If they are, you "
+                       "must restore. The volume of node %u "
+                       "has survived, and is usually newer than a backup: restore from it, as in "
+                       "\"Restore\" on the Kubernetes page of the manual. To use a backup instead, "
+                       "add --set-string restore.cluster=%s",
+                       s->cluster_id, survivor, s->cluster_id);
     return step_of(KUBE_REFUSE, 0,
-                   "most volumes of cluster %s are empty, and a new cluster would grant locks that "
+                   "most volumes of cluster %s are empty. The chart does not start over, because a "
+                   "new cluster would grant locks that "
                    "are still held. Check that the right volumes are mounted. To restore a backup, "
                    "add --set-string restore.cluster=%s. Without a backup, see \"Restore\" on the "
                    "Kubernetes page of the manual",

@@ -277,7 +277,7 @@ const struct cli_command cli_describe = {
             "cause: a minimum hold (--at-least), a lock delay after a lost lock, or a client\n"
             "that has reserved this lock while it waits for others (--also).\n"
             "\n"
-            "If the clients of a pool use different values for --limit, the output shows\n"
+            "If clients acquire this lock with different values for --limit, the output shows\n"
             "which limit is keeping the waiters out.\n"
             "\n"
             "Options:\n"
