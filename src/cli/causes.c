@@ -17,7 +17,7 @@ struct wording {
 static const struct wording subjects[] = {
     {"name must be at most 128", "--client-name must be at most 128"},
     {"mode must be EXCLUSIVE", "--shared and --limit cannot be combined"},
-    {"names has", "the list of locks (NAME and each --also) has"},
+    {"names has", "the list of locks in NAME and --also has"},
     {"names ", "--also "},
     {"name ", "the lock name "},
     {"client ", "--client-name "},

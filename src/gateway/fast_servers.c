@@ -214,7 +214,7 @@ static void log_refusals(struct fl_fast_link *link, enum fl_fast_cause cause)
     struct fl_fast_fault fault = fl_fast_fault_of(cause);
 
     if (n != 0)
-        fl_warn("redis", "%" PRIu64 " requests for fast locks failed with cause %s%s%s", n,
+        fl_warn("redis", "failed requests for fast locks: %" PRIu64 " with cause %s%s%s", n,
                 fault.label, fault.remedy[0] != '\0' ? ": " : "", fault.remedy);
     link->logged_refusals[cause] += n;
 }

@@ -46,10 +46,11 @@ int fl_token_floor(uint64_t wall_ms, uint64_t known, uint64_t min_token, uint64_
                  "cluster issued; nothing was changed",
                  known);
     } else if (floor > FL_TOKEN_FLOOR_MAX) {
-        snprintf(why, why_size,
-                 "the new cluster's first token would be above the maximum, %" PRIu64
-                 ". Too few tokens would be left for future locks: check %s; nothing was changed",
-                 FL_TOKEN_FLOOR_MAX, floor == line ? "the clock of this machine" : "--min-token");
+        snprintf(
+            why, why_size,
+            "the new cluster's first token would be above the maximum, %" PRIu64
+            ", and too few tokens would be left for future locks: check %s; nothing was changed",
+            FL_TOKEN_FLOOR_MAX, floor == line ? "the clock of this machine" : "--min-token");
     } else {
         *ret_floor = floor;
         return FL_OK;
