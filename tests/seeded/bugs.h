@@ -288,6 +288,7 @@
     X(CLIENT_NEVER_PROBES, "only a heartbeat finds a gateway that hangs")                          \
     X(CLIENT_IGNORES_PROBE_ANSWER, "all clients change their gateways in an election")             \
     X(CLIENT_PROBES_WITHOUT_END, "a waiter probes its gateway four times a second")                \
+    X(CLIENT_EXCUSES_ENDED_WAIT, "a short wait at a hung gateway lasts until the next heartbeat")  \
     X(CLIENT_PATIENCE_IS_FIXED, "overloaded gateways get a storm of handshakes")                   \
     X(CLIENT_PROBES_LATE, "a lease loses its place at a frozen gateway (L7)")                      \
     X(CLIENT_TRUSTS_ADDRESS, "a new cluster at an old address grants lower tokens (P3)")           \

@@ -16,7 +16,8 @@ void fl_session_init(struct fl_session *s, uint32_t ttl_ms, uint32_t timeout_ms,
                              .ctx = ctx,
                              .ttl_ms = ttl_ms,
                              .silence = FL_SILENCE_INIT,
-                             .next_give_up_ms = UINT64_MAX};
+                             .next_give_up_ms = UINT64_MAX,
+                             .next_late_ms = UINT64_MAX};
     fl_list_init(&s->unanswered);
     fl_list_init(&s->held);
     fl_random_init(&s->random, seed);
@@ -181,6 +182,20 @@ static void set_give_up(struct fl_session *s, struct fl_client_request *request,
         s->next_give_up_ms = at_ms;
 }
 
+/* Not the end of the wait itself: most answers arrive by this time, so few waits cost a tick. */
+static uint64_t late_ms(const struct fl_client_request *request)
+{
+    if (request->state != FL_REQUEST_WAITING || request->wait_ms == 0)
+        return UINT64_MAX;
+    return request->wait_until_ms + FL_SILENCE_PATIENCE_MS_MIN;
+}
+
+static void note_late_time(struct fl_session *s, const struct fl_client_request *request)
+{
+    if (late_ms(request) < s->next_late_ms)
+        s->next_late_ms = late_ms(request);
+}
+
 /* --- Requests: what the owner wants --- */
 
 /* The cluster is overloaded and sent a retry time. Requests before that time fail here, without
@@ -205,6 +220,7 @@ static void acquire(struct fl_session *s, struct fl_client_request *request, uin
     fl_list_append(&s->unanswered, &request->link);
     fl_index_add(&s->by_id, &request->by_id, request->id);
     set_give_up(s, request, request->wait_until_ms + s->timeout_ms);
+    note_late_time(s, request);
     if (now_ms < s->full_until_ms)
         refuse_while_full(s, request, now_ms);
     else
@@ -255,10 +271,12 @@ static void abandon_request(struct fl_session *s, struct fl_client_request *requ
     request->token = 0;
     request->needs_withdrawal = request->terms.min_hold_ms != 0;
     limit_withdrawal(s, request, now_ms);
-    if (awaits_answer)
+    if (awaits_answer) {
+        fl_silence_expected(&s->silence, now_ms);
         cancel_request(s, request);
-    else
+    } else {
         send_if_up(s, request, now_ms);
+    }
 }
 
 /* --- Requests: what the server answers --- */
@@ -694,6 +712,24 @@ void fl_session__reconcile(struct fl_session *s, const struct fl_session_event *
                         NULL);
         else if (request_of(link)->n_seen < request_of(link)->n_members)
             break_set(s, request_of(link), &loss);
+    }
+}
+
+void fl_session__expect_late_answers(struct fl_session *s, uint64_t now_ms)
+{
+    const uint64_t from_ms = s->next_late_ms;
+
+    if (now_ms < from_ms)
+        return;
+    s->next_late_ms = UINT64_MAX;
+    FL_LIST_EACH(link, &s->unanswered)
+    {
+        const struct fl_client_request *request = request_of(link);
+
+        if (late_ms(request) > now_ms)
+            note_late_time(s, request);
+        else if (late_ms(request) >= from_ms && request->is_sent && !is_held_back(request))
+            fl_silence_expected(&s->silence, request->wait_until_ms);
     }
 }
 

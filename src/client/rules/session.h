@@ -222,6 +222,7 @@ struct fl_session {
     struct fl_list unanswered, held; /* of fl_client_request.link, oldest first */
     struct fl_index by_id, by_token; /* all requests; the held strict locks */
     uint64_t next_give_up_ms;        /* at most the earliest give_up_ms of the unanswered */
+    uint64_t next_late_ms;           /* the same for the times when waits count as late */
     struct fl_error_info last_error; /* of the stream, for requests that time out */
     uint64_t full_until_ms; /* the cluster is overloaded until then: fail with `full_error` */
     struct fl_error_info full_error;
@@ -279,6 +280,8 @@ bool fl_session__is_overdue(const struct fl_session *s, uint64_t now_ms);
 void fl_session__hand_over_all(struct fl_session *s);
 /* After a resume: reports locks that the server no longer has as lost. */
 void fl_session__reconcile(struct fl_session *s, const struct fl_session_event *event);
+/* A wait has ended without an answer: the gateway owes it again. */
+void fl_session__expect_late_answers(struct fl_session *s, uint64_t now_ms);
 void fl_session__time_out_requests(struct fl_session *s, uint64_t now_ms);
 void fl_session__give_up_releases(struct fl_session *s, uint64_t now_ms);
 /* Whether it holds nothing, and has a withdrawal or a wait that should stay in this cluster. */

@@ -289,6 +289,7 @@ static void tick(struct fl_session *s, const struct fl_session_event *event)
 
     if (now_ms >= answer_by_ms(s))
         leave_silent_stream(s, event, answer_timeout_ms(s));
+    fl_session__expect_late_answers(s, now_ms);
     if (now_ms >= silence_due_ms(s))
         probe_or_leave(s, event);
     fl_session__time_out_requests(s, now_ms);
@@ -532,6 +533,7 @@ uint64_t fl_session_next_ms(const struct fl_session *s)
     uint64_t next = min_u64(answer_by_ms(s), heartbeat_due_ms(s));
 
     next = min_u64(next, min_u64(silence_due_ms(s), s->next_give_up_ms));
+    next = min_u64(next, s->next_late_ms);
     if (s->state == FL_SESSION_LIVE && !s->is_in_doubt)
         next = min_u64(next, s->believe_until_ms);
     if (s->stream == FL_STREAM_UP && s->resend_at_ms != 0)

@@ -53,6 +53,12 @@ void fl_silence_heard(struct fl_silence *silence, uint64_t now_ms, bool is_answe
     silence->since_ms = now_ms;
 }
 
+void fl_silence_expected(struct fl_silence *silence, uint64_t since_ms)
+{
+    if (silence->n_owed == 0) /* otherwise its message may still be counted */
+        fl_silence_sent(silence, since_ms);
+}
+
 void fl_silence_switched(struct fl_silence *silence)
 {
     set_patience(silence, 2 * (uint64_t)silence->patience_ms);

@@ -28,6 +28,8 @@ void fl_silence_opened(struct fl_silence *silence, uint64_t took_ms);
 void fl_silence_measured(struct fl_silence *silence, uint64_t round_trip_ms);
 /* A message that needs an answer. */
 void fl_silence_sent(struct fl_silence *silence, uint64_t now_ms);
+/* The answer to an earlier message is due since `since_ms`, even if a probe has excused it. */
+void fl_silence_expected(struct fl_silence *silence, uint64_t since_ms);
 void fl_silence_probed(struct fl_silence *silence, uint64_t now_ms);
 /* The gateway has sent something. `is_answer`: to a message, and not only to the probe. */
 void fl_silence_heard(struct fl_silence *silence, uint64_t now_ms, bool is_answer);

@@ -14,6 +14,7 @@ REQUESTS_BEFORE_GOAWAY = 5
 AFTER_EARLY_PROBE_S = 1.5
 BEFORE_CONNECT_TIMEOUT_S = 1.5
 AFTER_RECONNECT_S = 3
+SHORT_WAIT_MS = 4000
 HOUR_MS = 3_600_000
 BEFORE_IDLE_PROBE_MS = 10_000
 
@@ -57,6 +58,22 @@ class Frozen(Case):
             path.is_cut = bool(path.connections)
         self.assertGreater(client("acquire", name="second", wait=0).token, first.token)
         client("close").ok()
+
+    def test_a_wait_that_ends_at_a_frozen_gateway_gets_its_answer_from_another(self):
+        site = Site(self).create()
+        paths = [self.enterContext(Proxy(site.grpc)) for _ in range(2)]
+        other = self.client(site.grpc)
+        client = self.client(",".join(path.endpoint for path in paths), ttl=HOUR_MS, timeout=BEFORE_IDLE_PROBE_MS)
+        holder = acquire(other, "job").ok()
+        acquire(client, "first").ok()
+        wait = client("acquire", name="job", wait=SHORT_WAIT_MS)
+        time.sleep(AFTER_EARLY_PROBE_S)
+        for path in paths:
+            path.is_cut = bool(path.connections)
+        holder("release").ok()
+        wait.ok()
+        for each in other, client:
+            each("close").ok()  # while its node runs
 
     def test_with_one_address_each_call_replaces_a_connection_that_the_network_has_forgotten(self):
         path = self.enterContext(Proxy(Site(self).create().grpc))

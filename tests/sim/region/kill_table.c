@@ -124,6 +124,7 @@ static const struct elsewhere {
     ELSEWHERE(CLIENT_RELEASE_FORGOTTEN, "unit/test_client_session_bugs", "heartbeats fail first"),
     ELSEWHERE(CLIENT_WAIT_STAYS, "sim/region/museum", "it only delays a grant"),
     ELSEWHERE(CLIENT_WITHDRAWAL_FOLLOWS, "sim/region/museum", "one seed in thousands"),
+    ELSEWHERE(CLIENT_EXCUSES_ENDED_WAIT, "sim/region/museum", "it only delays an answer"),
     ELSEWHERE(CLIENT_NEVER_PROBES, "sim/region/museum", "it only delays a grant"),
     ELSEWHERE(CLIENT_PROBES_LATE, "sim/region/museum", "no lease waits long enough here"),
     ELSEWHERE(GATEWAY_RESET_ENDS_WAIT, "sim/region/museum", "no proxy runs here"),

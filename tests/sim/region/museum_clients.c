@@ -392,6 +392,17 @@ static void a_hung_gateway_delays_a_lock_by_half_a_second(void)
     the_end();
 }
 
+static void a_wait_that_ends_unanswered_finds_a_hung_gateway(void)
+{
+    ann_holds(3);
+    asks(BOB, 1000);
+    after(500);
+    hangs(app_gateway(&region->apps[BOB]), 10000);
+    after(1100);
+    assert_int_equal(counts_of(BOB)->switches, 1);
+    the_end();
+}
+
 static void nobody_leaves_a_gateway_that_waits_for_a_leader(void)
 {
     ann_is_between_two_locks();
@@ -495,6 +506,7 @@ const struct exhibit museum_clients[] = {
     EXHIBIT(a_release_reaches_the_next_leader, NONE),
     EXHIBIT(clients_come_back_one_by_one, CLIENT_RECONNECTS_AT_ONCE),
     EXHIBIT(a_hung_gateway_delays_a_lock_by_half_a_second, CLIENT_NEVER_PROBES),
+    EXHIBIT(a_wait_that_ends_unanswered_finds_a_hung_gateway, CLIENT_EXCUSES_ENDED_WAIT),
     EXHIBIT(nobody_leaves_a_gateway_that_waits_for_a_leader, CLIENT_IGNORES_PROBE_ANSWER),
     EXHIBIT(a_long_wait_costs_one_probe, CLIENT_PROBES_WITHOUT_END),
     EXHIBIT(overloaded_gateways_get_no_storm_of_handshakes, CLIENT_PATIENCE_IS_FIXED),

@@ -627,6 +627,39 @@ TEST_WITH(an_answer_to_one_request_does_not_excuse_the_others, struct sim *sim)
     expect(sim, "probe\n");
 }
 
+TEST_WITH(each_wait_that_ends_without_an_answer_causes_one_probe, struct sim *sim)
+{
+    holding(sim);
+    acquire(sim, "M", 2000);
+    acquire(sim, "N", 1000);
+    until(sim, 1500); /* the gateway answers the first probe */
+    sim->hangs = true;
+    until(sim, 2259);
+    expect(sim, "acquire M wait 2000\nacquire N wait 1000\n");
+    until(sim, 2260);
+    expect(sim, "probe\n");
+    fl_session_probe_answered(&sim->session, sim->now);
+    until(sim, 3259);
+    expect(sim, "");
+    until(sim, 3510);
+    expect(sim, "probe\nheartbeat 1\nkeep\n");
+}
+
+TEST_WITH(a_gateway_that_ignores_a_cancel_is_left, struct sim *sim)
+{
+    struct fl_client_request *request;
+
+    holding(sim);
+    request = acquire(sim, "M", 60000);
+    until(sim, 2000);
+    sim->hangs = true;
+    step(sim, (struct fl_session_event){.type = FL_SESSION_EV_CANCEL, .request = request});
+    until(sim, 2249);
+    expect(sim, "acquire M wait 60000\ncancel\n");
+    until(sim, 2500);
+    expect(sim, "probe\nheartbeat 1\nkeep\n");
+}
+
 /* The resume may have reached the leader, which then sends its notices to the other gateway. */
 TEST_WITH(a_gateway_that_answers_after_all_gets_another_heartbeat, struct sim *sim)
 {

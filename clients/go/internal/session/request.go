@@ -89,6 +89,7 @@ func (s *Session) Acquire(r *Request) {
 	r.Wanted.RequestID, r.waitEnd = s.lastID, s.now+r.Wanted.Wait
 	s.setState(r, waiting)
 	s.requests[s.lastID] = r
+	s.nextLate = clock.Min(s.nextLate, r.lateAt())
 	s.send(r)
 }
 
@@ -133,9 +134,28 @@ func (s *Session) Withdraw(r *Request) {
 		r.waitEnd = 0
 		s.noteUnused(r)
 		if s.state == up && r.isSent && !r.Grant.Granted { // its answer is still to come
+			s.silence.expected(s.now)
 			s.cancelRequest(r)
 		} else {
 			s.send(r)
+		}
+	}
+}
+
+// Not the end of the wait itself: most answers arrive by this time, so few waits cost a step.
+func (r *Request) lateAt() clock.Time {
+	return dueIf(r.is(waiting) && r.Wanted.Wait != 0, r.waitEnd+silencePatienceMin)
+}
+
+// If a wait has ended without an answer, the gateway owes it again.
+func (s *Session) expectLateAnswers() {
+	from := s.nextLate
+	s.nextLate = clock.Never
+	for _, r := range s.requests {
+		if at := r.lateAt(); at > s.now {
+			s.nextLate = clock.Min(s.nextLate, at)
+		} else if at >= from && r.isSent && !r.isHeldBack() {
+			s.silence.expected(r.waitEnd)
 		}
 	}
 }

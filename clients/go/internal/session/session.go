@@ -72,8 +72,9 @@ type Session struct {
 	unanswered      int                 // requests that are not held
 	firstID, lastID uint64              // this client uses the IDs above the first
 	resendAt        clock.Time
-	round           int    // counts the server's lists of our locks
-	nextPage        string // of that list
+	nextLate        clock.Time // at most the earliest time to come when a wait counts as late
+	round           int        // counts the server's lists of our locks
+	nextPage        string     // of that list
 	overload        fault.Error
 	overloadEnd     clock.Time
 }
@@ -82,7 +83,7 @@ type Session struct {
 func New(options wire.SessionOptions, stream Stream) *Session {
 	id := clock.Random() >> 2
 	return &Session{options: options, stream: stream, requests: map[uint64]*Request{}, byToken: map[uint64]*Request{},
-		background: map[*Request]uint64{}, firstID: id, lastID: id, resendAt: clock.Never}
+		background: map[*Request]uint64{}, firstID: id, lastID: id, resendAt: clock.Never, nextLate: clock.Never}
 }
 
 // Validity is how long a client trusts a lease, from sending the request that was acknowledged. Each clock may be off by
@@ -100,6 +101,9 @@ func (s *Session) Step(now clock.Time, event func()) {
 	}
 	if now >= s.answerDue() {
 		s.leaveSilentStream(s.patience())
+	}
+	if now >= s.nextLate {
+		s.expectLateAnswers()
 	}
 	if now >= s.silenceDue() {
 		s.probeOrLeave()
@@ -139,6 +143,7 @@ func isRejection(err error) bool {
 // Next returns when a step is due.
 func (s *Session) Next() clock.Time {
 	next := clock.Min(clock.Min(s.answerDue(), s.heartbeatDue()), clock.Min(s.resendDue(), s.connectDue()))
+	next = clock.Min(next, s.nextLate)
 	if s.IsLive() {
 		return clock.Min(next, clock.Min(s.silenceDue(), dueIf(!s.isInDoubt, s.leaseEnd)))
 	}

@@ -200,6 +200,35 @@ func TestALongWaitCostsOneProbeAndAHolderNone(t *testing.T) {
 	s.at(5999, nil, "")
 }
 
+func TestEachWaitThatEndsWithoutAnAnswerCausesOneProbe(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(600, grant(r), "granted")
+	for _, wait := range []time.Duration{2200 * time.Millisecond, time.Second} {
+		s.at(600, func() { s.Acquire(&Request{Owner: s, Wanted: wire.AcquireRequest{Wait: wait}}) }, "Acquire")
+	}
+	s.at(1100, nil, "") // the gateway answers the first probe
+	s.hangs = true
+	if s.Next() != 1850*time.Millisecond {
+		t.Fatal("the next step is at", s.Next())
+	}
+	s.at(2099, nil, "")
+	s.at(2100, nil, "probe")
+	s.at(2101, s.ProbeAnswered, "")
+	s.at(3299, nil, "")
+	s.at(3300, nil, "probe")
+	s.at(3800, nil, "Heartbeat keep")
+}
+
+func TestAGatewayThatIgnoresACancelIsLeft(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(1000, nil, "")
+	s.hangs = true
+	s.at(2000, func() { s.Withdraw(r) }, "Cancel")
+	s.at(2499, nil, "")
+	s.at(2500, nil, "probe")
+	s.at(3000, nil, "Heartbeat keep")
+}
+
 func TestAGatewayThatAnswersAfterAllGetsAnotherHeartbeat(t *testing.T) {
 	s, r := newWaiter(t)
 	s.hangs = true

@@ -42,6 +42,13 @@ func (s *silence) sent(now clock.Time) {
 	s.owed++
 }
 
+// The answer to an earlier message is due, even if a probe has excused it.
+func (s *silence) expected(since clock.Time) {
+	if s.owed == 0 { // otherwise its message may still be counted
+		s.sent(since)
+	}
+}
+
 // One probe stands for all earlier messages, so a long wait in a queue costs only one.
 func (s *silence) probed(now clock.Time) { s.owed, s.isProbeOut, s.since = 0, true, now }
 
