@@ -275,7 +275,8 @@ static void on_alive_timer(struct fl_timer *timer, uint64_t now_ms)
     struct link *link = FL_CONTAINER_OF(timer, struct link, alive);
 
     if (!link->is_ready) {
-        fl_rpc_link__close(link, "no HTTP/2 response: is this a gRPC port?");
+        fl_rpc_link__close(link, "no HTTP/2 response: the server is stalled or cut off, or this "
+                                 "is not a gRPC port");
     } else if (link->probes_for != NULL) {
         fl_rpc_probe__watch(link, now_ms + KEEPALIVE_MS); /* the timer of the other link decides */
     } else if (link->probe == PROBE_OVERDUE) {

@@ -97,8 +97,9 @@ static void drop_kept(struct fl_session *s, bool move_on)
 static void leave_silent_stream(struct fl_session *s, const struct fl_session_event *event,
                                 uint64_t silent_ms)
 {
-    fl_error_set(&s->last_error, FL_E_UNREACHABLE, "SILENT", "%s did not answer for %u ms",
-                 event->endpoint != NULL ? event->endpoint : "the endpoint", (unsigned)silent_ms);
+    fl_error_set(&s->last_error, FL_E_UNREACHABLE, "SILENT", "%s did not answer for %u ms%s",
+                 event->endpoint != NULL ? event->endpoint : "the endpoint", (unsigned)silent_ms,
+                 silent_ms == s->ttl_ms / 6 ? " (a sixth of the TTL)" : "");
     if (s->kept == FL_STREAM_DOWN) {
         s->left_seq = s->heartbeat_seq;
         s->kept = s->stream;

@@ -612,6 +612,15 @@ TEST_WITH(a_gateway_that_ignores_a_request_and_a_probe_is_left, struct sim *sim)
     expect(sim, "probe\n");
 }
 
+TEST_WITH(a_ttl_that_is_too_short_for_an_answer_is_named, struct sim *sim)
+{
+    restart(sim, 2000);
+    acquire(sim, "L", 0);
+    until(sim, 1333);
+    assert_string_equal(fl_session_connection_error(&sim->session)->message,
+                        "the endpoint did not answer for 333 ms (a sixth of the TTL)");
+}
+
 TEST_WITH(an_answer_to_one_request_does_not_excuse_the_others, struct sim *sim)
 {
     struct fl_client_request *request = holding(sim);

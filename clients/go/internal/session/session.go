@@ -355,7 +355,11 @@ func (s *Session) leaveSilentStream(silent time.Duration) {
 	if s.kept.state == down && s.stream.Keep() {
 		s.kept, s.progress, s.leftSeq = s.progress, progress{}, s.seq
 	}
-	s.reconnect(fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %d ms", silent.Milliseconds()))
+	err := fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %d ms", silent.Milliseconds())
+	if silent == s.options.TTL/6 {
+		err.Message += " (a sixth of the TTL)"
+	}
+	s.reconnect(err)
 }
 
 func (s *Session) reconnect(err error) {

@@ -189,6 +189,16 @@ func TestAGatewayThatIgnoresARequestAndAProbeIsLeft(t *testing.T) {
 	s.at(2600, nil, "probe")
 }
 
+func TestATTLThatIsTooShortForAnAnswerIsNamed(t *testing.T) {
+	s := &story{t: t}
+	s.Session = New(wire.SessionOptions{TTL: 3 * time.Second}, s)
+	s.at(0, func() { s.Acquire(&Request{Owner: s}) }, "Open")
+	s.at(500, nil, "keep")
+	if got := s.ConnectionError().Error(); !strings.Contains(got, "500 ms (a sixth of the TTL)") {
+		t.Fatal(got)
+	}
+}
+
 func TestALongWaitCostsOneProbeAndAHolderNone(t *testing.T) {
 	s, r := newWaiter(t)
 	s.hangs = true
