@@ -145,7 +145,7 @@ def every_call_has_a_deadline(s):
 
 @scenario
 def a_call_that_runs_out_of_time_names_the_last_connection_error(s):
-    # Only a running server reports the missing TLS. If it stalls during the last attempt, its silence is the last error.
+    # If the server stalls during the last attempt, the last error is its silence, and not the missing TLS.
     faults = {("refused",): {"endpoints": s.service.dead_endpoints},
               ("TLS", "no HTTP/2 response"): {"ca": None, "server_name": None}}
     for causes, options in faults.items():
