@@ -110,13 +110,14 @@ class Members(unittest.TestCase):
             self.assertNotEqual(done.returncode, 0)
             self.assertIn(f"node {nobody} is not reachable", done.stderr)
             await_refusal(bed, address(bed, nobody), "refused (check that the node runs", *ends)
-            bed.start(nobody)
-            await_refusal(bed, f"{nobody}={bed.endpoints([nobody])}", "not its client port", *ends)
-            await_refusal(bed, f"9={bed.hosts[nobody]}:{bed.peer_ports[nobody]}", f"has the ID {nobody}", *ends)
-            self.assertNotIn(nobody, members(bed, [1]))
-            bed.tool("node", "add", address(bed, nobody), "--standby", *ends)
-            bed.kill(nobody)
-            await_refusal(bed, address(bed, nobody), "Start it with its own directory", "--standby", *ends)
+            other = bed.new_node()  # the failed command could still add the first one, if it started now
+            bed.start(other)
+            await_refusal(bed, f"{other}={bed.endpoints([other])}", "not its client port", *ends)
+            await_refusal(bed, f"9={bed.hosts[other]}:{bed.peer_ports[other]}", f"has the ID {other}", *ends)
+            self.assertNotIn(other, members(bed, [1]))
+            bed.tool("node", "add", address(bed, other), "--standby", *ends)
+            bed.kill(other)
+            await_refusal(bed, address(bed, other), "Start it with its own directory", "--standby", *ends)
 
 
 class Formed(unittest.TestCase):
