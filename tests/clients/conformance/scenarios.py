@@ -145,10 +145,8 @@ def every_call_has_a_deadline(s):
 
 @scenario
 def a_call_that_runs_out_of_time_names_the_last_connection_error(s):
-    # If the server stalls during the last attempt, the last error is its silence, and not the missing TLS.
-    faults = {("refused",): {"endpoints": s.service.dead_endpoints},
-              ("TLS", "no HTTP/2 response"): {"ca": None, "server_name": None}}
-    for causes, options in faults.items():
+    faults = {"refused": {"endpoints": s.service.dead_endpoints}, "TLS": {"ca": None, "server_name": None}}
+    for cause, options in faults.items():
         client = s.client(timeout=3000, **options)
         calls = [s.acquire(client, wait=100, **kind) for kind in (
             {}, {"fast": 1}, {"newest_only": 1}, {"lease": MINUTE}, {"lease_id": "1" * 32},
@@ -157,8 +155,7 @@ def a_call_that_runs_out_of_time_names_the_last_connection_error(s):
         calls += [client("names", prefix=s.name), client("watch", name=s.name, prefix=1),
                   client("release_lease", name=s.name, lease_id="1" * 32)]
         for call in calls:
-            message = call.answer()["message"]
-            assert any(cause in message for cause in causes), (call.text, call.result)
+            assert cause in call.answer()["message"], (call.text, call.result)
 
 
 @scenario
