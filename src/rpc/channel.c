@@ -32,12 +32,17 @@ static void link_ready(struct link *link);
 
 /* --- Ending a call --- */
 
+static void forget_probe(const struct fl_rpc_client_call *call)
+{
+    if (call->on != NULL && call->on->prober == call)
+        call->on->prober = NULL;
+}
+
 static void finish_call(struct fl_rpc_client_call *call, const struct fl_rpc_status *status)
 {
     if (call->on != NULL && call->stream_id > 0)
         nghttp2_session_set_stream_user_data(call->on->session, call->stream_id, NULL);
-    if (call->on != NULL && call->on->prober == call)
-        call->on->prober = NULL;
+    forget_probe(call);
     fl_list_remove(&call->link);
     fl_timer_clear(call->channel->loop, &call->timer);
     call->handler->on_done(call, call->ctx, status, call->was_sent);
@@ -137,6 +142,8 @@ static ssize_t read_output(nghttp2_session *session, int32_t stream_id, uint8_t 
     (void)user_data;
     if (call == NULL)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+    if (call->on->prober == call && !call->was_sent) /* see `spares_older_calls` */
+        return NGHTTP2_ERR_DEFERRED;
     n = fl_rpc_queue_take(&call->out, buf, length, call->has_headers ? NULL : &call->sent);
     if (n != 0)
         call->was_sent = true;
@@ -197,6 +204,8 @@ static int call_start(struct fl_rpc_client_call *call, struct link *link)
     fl_list_move(&link->calls, &call->link);
     fl_conn_mark(link->conn);
     fl_rpc_probe__expect_answer(link, call->handler);
+    if (call->handler->spares_older_calls)
+        fl_rpc_probe__spare_older_calls(call);
     return FL_OK;
 }
 
@@ -375,6 +384,7 @@ static void assign_call(struct fl_rpc_client_call *call)
 static void call_replay(struct fl_rpc_client_call *call)
 {
     fl_rpc_client_call_leave_endpoint(call);
+    forget_probe(call);
     call->was_sent = false;
     call->on = NULL;
     call->stream_id = 0;
@@ -567,36 +577,6 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     return 0;
 }
 
-/* Whether the link takes over from one to the same endpoint, whose calls are still open, and the
- * path has become much slower since that one was opened. */
-static bool replaces_slowed_link(const struct link *link)
-{
-    FL_LIST_EACH(at, &link->channel->links)
-    {
-        const struct link *other = FL_CONTAINER_OF(at, struct link, link);
-
-        if (!fl_list_is_empty(&other->calls) && strcmp(other->endpoint, link->endpoint) == 0)
-            return link == link->channel->current && link->greeting_ms > 2 * other->greeting_ms;
-    }
-    return false;
-}
-
-/* A server sends its SETTINGS unasked, so they can overtake the answers on an older connection
- * whose path has only become slow. A resume would then end the working stream there. The
- * acknowledgement of our SETTINGS takes a whole round trip, like those answers. */
-static void settings_received(struct link *link, bool is_acknowledgement)
-{
-    if (link->is_ready)
-        return;
-    if (!is_acknowledgement) {
-        link->greeting_ms = fl_loop_now_ms(link->channel->loop) - link->dialed_ms;
-        if (replaces_slowed_link(link))
-            return;
-    }
-    link->is_ready = true;
-    link_ready(link);
-}
-
 static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct link *link = user_data;
@@ -612,7 +592,10 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         end_if_answered(session, &frame->hd);
         break;
     case NGHTTP2_SETTINGS:
-        settings_received(link, (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0);
+        if ((frame->hd.flags & NGHTTP2_FLAG_ACK) == 0 && !link->is_ready) {
+            link->is_ready = true;
+            link_ready(link);
+        }
         break;
     case NGHTTP2_PING:
         if ((frame->hd.flags & NGHTTP2_FLAG_ACK) != 0)
@@ -781,7 +764,6 @@ struct link *fl_rpc_link__new(struct fl_rpc_channel *ch, const char *endpoint)
     if (link == NULL)
         return NULL;
     link->channel = ch;
-    link->dialed_ms = fl_loop_now_ms(ch->loop);
     snprintf(link->endpoint, size, "%s%s", is_own_host ? OWN_HOST : "", endpoint + is_own_host);
     fl_rpc_probe__init(link);
     fl_list_init(&link->calls);

@@ -59,7 +59,7 @@ struct fl_rpc_call_handler {
      * have processed the request. */
     void (*on_done)(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent);
-    /* For fl_rpc_client_call_probe(). Must not call the channel. */
+    /* For fl_rpc_client_call_probe() and `spares_older_calls`. Must not call the channel. */
     void (*on_alive)(struct fl_rpc_client_call *call, void *ctx);
     /* The call reads the placement table: it expects no cluster, and takes the answer of any. */
     bool reads_table;
@@ -69,6 +69,11 @@ struct fl_rpc_call_handler {
     /* The caller repeats the call if its connection ends. If all calls do, a quick connection to
      * the only endpoint can be replaced after less than a second of silence. */
     bool is_repeatable;
+    /* The call's first message makes the server end an older call, which may only be slow. So if
+     * another connection to the same endpoint has calls, the message waits until the server has
+     * answered on this one, and on_alive follows. That gives the older call a round trip to answer.
+     * The greeting of a connection is no such answer: it may come from a proxy. */
+    bool spares_older_calls;
 };
 
 /* Starts a call. `deadline_ms` is relative; 0: none. If no endpoint can be reached, the call fails

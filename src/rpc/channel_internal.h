@@ -43,9 +43,7 @@ struct link {
     struct fl_conn *conn;
     nghttp2_session *session; /* NULL until connected */
     struct fl_list calls;
-    uint64_t dialed_ms;
-    uint64_t greeting_ms; /* from then until the server's SETTINGS */
-    bool is_ready;        /* calls can start */
+    bool is_ready; /* calls can start */
     enum { PROBE_NONE, PROBE_OPEN, PROBE_OVERDUE } probe;
     bool is_probe_early;
     unsigned idle_ms;                  /* before a probe */
@@ -95,6 +93,7 @@ void fl_rpc_probe__note_alive(struct link *link);
 void fl_rpc_probe__close_silent_links(struct fl_rpc_channel *ch);
 void fl_rpc_probe__watch(struct link *link, uint64_t at_ms);
 void fl_rpc_probe__expect_answer(struct link *link, const struct fl_rpc_call_handler *handler);
+void fl_rpc_probe__spare_older_calls(struct fl_rpc_client_call *call);
 void fl_rpc_probe__send(struct link *link);
 void fl_rpc_probe__link_closed(struct link *link, const char *why);
 

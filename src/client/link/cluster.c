@@ -76,15 +76,20 @@ static void on_alive(struct fl_rpc_client_call *call, void *ctx)
         fl_session_probe_answered(&cluster->session, fl_client_now_ms());
 }
 
-static void begin_stream(struct fl_cluster *cluster)
+static void begin_stream(struct fl_cluster *cluster, bool spares_kept)
 {
-    static const struct fl_rpc_call_handler handler = {
+    static const struct fl_rpc_call_handler plain = {
         .on_message = on_message, .on_done = on_done, .on_alive = on_alive};
+    static const struct fl_rpc_call_handler sparing = {.on_message = on_message,
+                                                       .on_done = on_done,
+                                                       .on_alive = on_alive,
+                                                       .spares_older_calls = true};
+    const struct fl_rpc_call_handler *handler = spares_kept ? &sparing : &plain;
 
     (void)fl_credential_renew(&cluster->service->credential);
     cluster->credential_changes = cluster->service->credential.changes;
     cluster->stream =
-        fl_rpc_channel_call(cluster->channel, SESSION_PATH, 0, true, &handler, cluster);
+        fl_rpc_channel_call(cluster->channel, SESSION_PATH, 0, true, handler, cluster);
     if (cluster->stream == NULL)
         cluster->broken_code = FL_E_NOMEM;
 }
@@ -143,7 +148,7 @@ static void handle_effect(void *ctx, const struct fl_session_effect *effect)
 
     switch (effect->type) {
     case FL_SESSION_FX_CONNECT:
-        begin_stream(cluster);
+        begin_stream(cluster, effect->spares_kept);
         break;
     case FL_SESSION_FX_DROP:
         drop(cluster, &cluster->stream, effect->move_on ? CLOSE_CURRENT : 0);

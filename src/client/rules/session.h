@@ -140,7 +140,9 @@ struct fl_session_event {
 
 enum fl_session_effect_type {
     /* The stream. */
-    FL_SESSION_FX_CONNECT,   /* open a stream; the next effect is its first message */
+    FL_SESSION_FX_CONNECT,   /* open a stream; the next effect is its first message.
+                              * `spares_kept`: at the kept stream's endpoint, send that message
+                              * after a probe, and call fl_session_probe_answered() */
     FL_SESSION_FX_DROP,      /* close it; `move_on`: use the next endpoint */
     FL_SESSION_FX_KEEP,      /* leave it open, as the kept stream; use the next endpoint */
     FL_SESSION_FX_DROP_KEPT, /* `move_on`: another endpoint has answered instead */
@@ -180,7 +182,7 @@ struct fl_session_effect {
     const struct fl_session_fast_holds *fast_holds;
     uint64_t seq, request_id, token, until_ms;
     uint32_t wait_ms;
-    bool move_on, withdraws, is_background;
+    bool move_on, spares_kept, withdraws, is_background;
     enum fl_lost_cause cause;
     const char *by, *reason; /* or NULL */
     const struct fl_error_info *error;

@@ -21,6 +21,9 @@
 /* Limits for long TTLs: a client with a TTL of an hour must not wait for minutes. */
 #define BACKOFF_MS_MAX        5000
 #define ANSWER_TIMEOUT_MS_MAX 5000
+/* A switch can afford one more round trip if this many fit into the TTL, and into the timeout. */
+#define ROUND_TRIPS_PER_TTL     30
+#define ROUND_TRIPS_PER_TIMEOUT 15
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {
@@ -205,6 +208,15 @@ static void send_fast_holds(struct fl_session *s, uint64_t now_ms)
     } while (page.has_more);
 }
 
+/* A resume at the same gateway ends the kept stream, which may only have become slow. It takes a
+ * round trip to find that out, and a distant client needs that time if the stream is dead. */
+static bool can_spare_kept(const struct fl_session *s)
+{
+    return s->state == FL_SESSION_LIVE && s->kept != FL_STREAM_DOWN &&
+           s->silence.quickest_ms <=
+               min_u64(s->ttl_ms / ROUND_TRIPS_PER_TTL, s->timeout_ms / ROUND_TRIPS_PER_TIMEOUT);
+}
+
 static void connect(struct fl_session *s, uint64_t now_ms)
 {
     struct fl_session_fast_holds page;
@@ -219,7 +231,8 @@ static void connect(struct fl_session *s, uint64_t now_ms)
     s->open_sent_ms = now_ms;
     if (s->state == FL_SESSION_NONE)
         s->state = FL_SESSION_OPENING;
-    emit_plain(s, FL_SESSION_FX_CONNECT);
+    s->emit(s->ctx, &(struct fl_session_effect){.type = FL_SESSION_FX_CONNECT,
+                                                .spares_kept = can_spare_kept(s)});
     s->emit(s->ctx, &first);
 }
 
@@ -527,6 +540,8 @@ void fl_session_forget_kept(struct fl_session *s)
 void fl_session_probe_answered(struct fl_session *s, uint64_t now_ms)
 {
     fl_silence_heard(&s->silence, now_ms, false);
+    if (s->stream == FL_STREAM_OPENING && s->state == FL_SESSION_LIVE)
+        s->open_sent_ms = now_ms; /* the resume has waited for this answer */
 }
 
 uint64_t fl_session_next_ms(const struct fl_session *s)

@@ -12,21 +12,12 @@ from rig import Haproxy, Nginx, Proxy, Site, free_ports, wait_for
 
 REQUESTS_BEFORE_GOAWAY = 5
 AFTER_EARLY_PROBE_S = 1.5
-BEFORE_CONNECT_TIMEOUT_S = 1.5
+AFTER_EARLY_RESUME_S = 0.5
 AFTER_RECONNECT_S = 3
 SHORT_WAIT_MS = 4000
+MINUTE_MS = 60_000
 HOUR_MS = 3_600_000
 BEFORE_IDLE_PROBE_MS = 10_000
-
-
-class OnlyGreets(Proxy):
-    """Delivers all requests, but of the answers only the SETTINGS that the server sends unasked, and those late."""
-
-    def pump(self, pair, source, sink):
-        if source is pair[0]:
-            time.sleep(BEFORE_CONNECT_TIMEOUT_S)
-            source.sendall(sink.recv(65536))
-            super().pump(pair, source, sink)
 
 
 class Frozen(Case):
@@ -100,14 +91,19 @@ class Frozen(Case):
         client("acquire", name="second", lease=HOUR_MS, wait=0).ok()
 
     def test_with_one_address_no_resume_ends_a_stream_that_has_only_turned_slow(self):
-        site = Site(self).create()
-        slow, slower = self.enterContext(Proxy(site.grpc)), self.enterContext(OnlyGreets(site.grpc))
+        site, [port] = Site(self).create(), free_ports(1)
+        slow, mute = (self.enterContext(Proxy(site.grpc)) for _ in range(2))
+        mute.holds_answers = True  # nginx still greets the client
         path = self.enterContext(Proxy(slow.endpoint))
-        other, client = self.client(site.grpc), self.client(path.endpoint, ttl=HOUR_MS)
+        server = proxies.from_page("nginx").replace("4362", f"127.0.0.1:{port}").replace("10.0.0.1:3362", path.endpoint)
+        self.enterContext(Nginx(self.dir / "nginx", server, [port]))
+        front = self.enterContext(Proxy(f"127.0.0.1:{port}"))
+        other, client = self.client(site.grpc), self.client(front.endpoint, ttl=HOUR_MS, timeout=MINUTE_MS)
         holder, first = acquire(other, "job").ok(), acquire(client, "first").ok()
-        path.target, slow.holds_answers = slower.endpoint, True
+        path.target, slow.holds_answers, before = mute.endpoint, True, front.connections
         wait = acquire(client, "job")
-        wait_for(lambda: slower.connections > 1, "the end of the first attempt to connect")
+        wait_for(lambda: front.connections > before, "a second connection")
+        time.sleep(AFTER_EARLY_RESUME_S)
         slow.holds_answers = False
         for turn in holder, wait, first:
             turn.ok()("release").ok()

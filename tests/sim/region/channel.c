@@ -42,6 +42,7 @@ struct fl_rpc_client_call {
     struct fl_timer deadline, probe;
     struct gateway_host_headers headers;
     bool waits_for_ready, has_new_headers, is_at_stranger, is_probed;
+    bool holds_back; /* `unsent`, until the server has answered: see `spares_older_calls` */
 };
 
 static struct process *process_of(const struct fl_rpc_channel *channel)
@@ -141,6 +142,8 @@ static void on_probe_due(struct fl_timer *timer, uint64_t now_ms)
 
 /* --- Responses --- */
 
+static void send_unsent(struct fl_rpc_client_call *call);
+
 static void check_cluster(struct fl_rpc_client_call *call)
 {
     const struct fl_rpc_channel_config *config = &call->channel->config;
@@ -177,6 +180,8 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
         return;
     }
     if (bytes[0] == RPC_PROBE) {
+        if (call->holds_back)
+            send_unsent(call);
         if (call->is_probed)
             probe_later(call);
         else
@@ -204,10 +209,35 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
 
 /* --- Requests --- */
 
+static void send_unsent(struct fl_rpc_client_call *call)
+{
+    struct fl_reader unsent = fl_reader_from(call->unsent.data, call->unsent.len);
+
+    call->holds_back = false;
+    while (fl_reader_left(&unsent) != 0) {
+        enum rpc_word word = fl_reader_u8(&unsent);
+        struct fl_str data = fl_reader_str(&unsent, SIZE_MAX);
+
+        gateway_host_say(call->conn, process_of(call->channel), word, data.data, data.len);
+    }
+}
+
+static bool has_older_calls_at_endpoint(const struct fl_rpc_client_call *call)
+{
+    FL_LIST_EACH(link, &call->channel->calls)
+    {
+        const struct fl_rpc_client_call *other =
+            FL_CONTAINER_OF(link, struct fl_rpc_client_call, link);
+
+        if (other->host == call->host && other->connection != call->connection)
+            return true;
+    }
+    return false;
+}
+
 static void start_call(struct fl_rpc_client_call *call)
 {
     struct fl_rpc_channel *channel = call->channel;
-    struct fl_reader unsent = fl_reader_from(call->unsent.data, call->unsent.len);
     uint64_t instance = channel->config.expected_cluster != NULL && !call->handler->reads_table
                             ? channel->config.expected_cluster(channel->config.ctx)
                             : 0;
@@ -218,17 +248,17 @@ static void start_call(struct fl_rpc_client_call *call)
                                            instance);
     if (call->handler->probe_ms != 0)
         probe_later(call);
-    while (fl_reader_left(&unsent) != 0) {
-        enum rpc_word word = fl_reader_u8(&unsent);
-        struct fl_str data = fl_reader_str(&unsent, SIZE_MAX);
-
-        gateway_host_say(call->conn, process_of(channel), word, data.data, data.len);
+    if (call->handler->spares_older_calls && has_older_calls_at_endpoint(call)) {
+        fl_rpc_client_call_probe(call);
+        call->holds_back = true;
+    } else {
+        send_unsent(call);
     }
 }
 
 static void say(struct fl_rpc_client_call *call, enum rpc_word word, const void *data, size_t len)
 {
-    if (call->conn != NULL) {
+    if (call->conn != NULL && !call->holds_back) {
         gateway_host_say(call->conn, process_of(call->channel), word, data, len);
         return;
     }
