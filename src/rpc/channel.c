@@ -142,7 +142,7 @@ static ssize_t read_output(nghttp2_session *session, int32_t stream_id, uint8_t 
     (void)user_data;
     if (call == NULL)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
-    if (call->on->prober == call && !call->was_sent) /* see `spares_older_calls` */
+    if (call->on->prober == call && !call->was_sent) /* see `probes_first` */
         return NGHTTP2_ERR_DEFERRED;
     n = fl_rpc_queue_take(&call->out, buf, length, call->has_headers ? NULL : &call->sent);
     if (n != 0)
@@ -204,8 +204,8 @@ static int call_start(struct fl_rpc_client_call *call, struct link *link)
     fl_list_move(&link->calls, &call->link);
     fl_conn_mark(link->conn);
     fl_rpc_probe__expect_answer(link, call->handler);
-    if (call->handler->spares_older_calls)
-        fl_rpc_probe__spare_older_calls(call);
+    if (call->handler->probes_first)
+        fl_rpc_client_call_probe(call);
     return FL_OK;
 }
 

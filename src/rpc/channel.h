@@ -59,7 +59,7 @@ struct fl_rpc_call_handler {
      * have processed the request. */
     void (*on_done)(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent);
-    /* For fl_rpc_client_call_probe() and `spares_older_calls`. Must not call the channel. */
+    /* For fl_rpc_client_call_probe() and `probes_first`. Must not call the channel. */
     void (*on_alive)(struct fl_rpc_client_call *call, void *ctx);
     /* The call reads the placement table: it expects no cluster, and takes the answer of any. */
     bool reads_table;
@@ -69,11 +69,10 @@ struct fl_rpc_call_handler {
     /* The caller repeats the call if its connection ends. If all calls do, a quick connection to
      * the only endpoint can be replaced after less than a second of silence. */
     bool is_repeatable;
-    /* The call's first message makes the server end an older call, which may only be slow. So if
-     * another connection to the same endpoint has calls, the message waits until the server has
-     * answered on this one, and on_alive follows. That gives the older call a round trip to answer.
-     * The greeting of a connection is no such answer: it may come from a proxy. */
-    bool spares_older_calls;
+    /* The first message waits until the server itself has answered, and on_alive follows. Either
+     * the response headers or the answer to a probe will do: a proxy may hold back the headers, and
+     * a balancer may send the probe to a frozen server. */
+    bool probes_first;
 };
 
 /* Starts a call. `deadline_ms` is relative; 0: none. If no endpoint can be reached, the call fails

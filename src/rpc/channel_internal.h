@@ -93,7 +93,6 @@ void fl_rpc_probe__note_alive(struct link *link);
 void fl_rpc_probe__close_silent_links(struct fl_rpc_channel *ch);
 void fl_rpc_probe__watch(struct link *link, uint64_t at_ms);
 void fl_rpc_probe__expect_answer(struct link *link, const struct fl_rpc_call_handler *handler);
-void fl_rpc_probe__spare_older_calls(struct fl_rpc_client_call *call);
 void fl_rpc_probe__send(struct link *link);
 void fl_rpc_probe__link_closed(struct link *link, const char *why);
 

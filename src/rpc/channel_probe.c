@@ -212,22 +212,6 @@ void fl_rpc_client_call_probe(struct fl_rpc_client_call *call)
     fl_rpc_probe__send(call->on);
 }
 
-/* For `spares_older_calls`. The call's response headers end the wait, too, because a balancer may
- * send the probe to a frozen server. They alone would not do: a proxy may hold them back. */
-void fl_rpc_probe__spare_older_calls(struct fl_rpc_client_call *call)
-{
-    FL_LIST_EACH(at, &call->channel->links)
-    {
-        const struct link *older = FL_CONTAINER_OF(at, struct link, link);
-
-        if (older != call->on && !fl_list_is_empty(&older->calls) &&
-            strcmp(older->endpoint, call->on->endpoint) == 0) {
-            fl_rpc_client_call_probe(call);
-            return;
-        }
-    }
-}
-
 /* The answer may be in the socket, if our process was stopped. So the link stays open until another
  * one answers, or has had the time to. */
 static void replace_silent_link(struct link *link, uint64_t now_ms)

@@ -80,10 +80,8 @@ static void begin_stream(struct fl_cluster *cluster, bool spares_kept)
 {
     static const struct fl_rpc_call_handler plain = {
         .on_message = on_message, .on_done = on_done, .on_alive = on_alive};
-    static const struct fl_rpc_call_handler sparing = {.on_message = on_message,
-                                                       .on_done = on_done,
-                                                       .on_alive = on_alive,
-                                                       .spares_older_calls = true};
+    static const struct fl_rpc_call_handler sparing = {
+        .on_message = on_message, .on_done = on_done, .on_alive = on_alive, .probes_first = true};
     const struct fl_rpc_call_handler *handler = spares_kept ? &sparing : &plain;
 
     (void)fl_credential_renew(&cluster->service->credential);

@@ -141,8 +141,8 @@ struct fl_session_event {
 enum fl_session_effect_type {
     /* The stream. */
     FL_SESSION_FX_CONNECT,   /* open a stream; the next effect is its first message.
-                              * `spares_kept`: at the kept stream's endpoint, send that message
-                              * after a probe, and call fl_session_probe_answered() */
+                              * `spares_kept`: send that message only after a probe, and call
+                              * fl_session_probe_answered() */
     FL_SESSION_FX_DROP,      /* close it; `move_on`: use the next endpoint */
     FL_SESSION_FX_KEEP,      /* leave it open, as the kept stream; use the next endpoint */
     FL_SESSION_FX_DROP_KEPT, /* `move_on`: another endpoint has answered instead */

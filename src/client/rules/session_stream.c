@@ -208,8 +208,9 @@ static void send_fast_holds(struct fl_session *s, uint64_t now_ms)
     } while (page.has_more);
 }
 
-/* A resume at the same gateway ends the kept stream, which may only have become slow. It takes a
- * round trip to find that out, and a distant client needs that time if the stream is dead. */
+/* The kept stream may only have become slow, and a resume at its gateway would end it. Behind a
+ * balancer, any endpoint can lead there. Waiting for a probe gives that stream a round trip to
+ * answer, but a distant client needs this time if the stream is dead. */
 static bool can_spare_kept(const struct fl_session *s)
 {
     return s->state == FL_SESSION_LIVE && s->kept != FL_STREAM_DOWN &&

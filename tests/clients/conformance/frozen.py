@@ -91,18 +91,26 @@ class Frozen(Case):
         client("acquire", name="second", lease=HOUR_MS, wait=0).ok()
 
     def test_with_one_address_no_resume_ends_a_stream_that_has_only_turned_slow(self):
+        self.check_that_a_slow_stream_survives(n_addresses=1)
+
+    def test_no_resume_ends_a_slow_stream_if_another_address_leads_to_its_gateway(self):
+        self.check_that_a_slow_stream_survives(n_addresses=2)
+
+    def check_that_a_slow_stream_survives(self, n_addresses):
         site, [port] = Site(self).create(), free_ports(1)
         slow, mute = (self.enterContext(Proxy(site.grpc)) for _ in range(2))
         mute.holds_answers = True  # nginx still greets the client
         path = self.enterContext(Proxy(slow.endpoint))
         server = proxies.from_page("nginx").replace("4362", f"127.0.0.1:{port}").replace("10.0.0.1:3362", path.endpoint)
         self.enterContext(Nginx(self.dir / "nginx", server, [port]))
-        front = self.enterContext(Proxy(f"127.0.0.1:{port}"))
-        other, client = self.client(site.grpc), self.client(front.endpoint, ttl=HOUR_MS, timeout=MINUTE_MS)
+        fronts = [self.enterContext(Proxy(f"127.0.0.1:{port}")) for _ in range(n_addresses)]
+        other = self.client(site.grpc)
+        client = self.client(",".join(front.endpoint for front in fronts), ttl=HOUR_MS, timeout=MINUTE_MS)
         holder, first = acquire(other, "job").ok(), acquire(client, "first").ok()
-        path.target, slow.holds_answers, before = mute.endpoint, True, front.connections
+        before = sum(front.connections for front in fronts)
+        path.target, slow.holds_answers = mute.endpoint, True
         wait = acquire(client, "job")
-        wait_for(lambda: front.connections > before, "a second connection")
+        wait_for(lambda: sum(front.connections for front in fronts) > before, "a second connection")
         time.sleep(AFTER_EARLY_RESUME_S)
         slow.holds_answers = False
         for turn in holder, wait, first:

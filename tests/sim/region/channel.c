@@ -42,7 +42,7 @@ struct fl_rpc_client_call {
     struct fl_timer deadline, probe;
     struct gateway_host_headers headers;
     bool waits_for_ready, has_new_headers, is_at_stranger, is_probed;
-    bool holds_back; /* `unsent`, until the server has answered: see `spares_older_calls` */
+    bool holds_back; /* `unsent`, until the server has answered: see `probes_first` */
 };
 
 static struct process *process_of(const struct fl_rpc_channel *channel)
@@ -222,19 +222,6 @@ static void send_unsent(struct fl_rpc_client_call *call)
     }
 }
 
-static bool has_older_calls_at_endpoint(const struct fl_rpc_client_call *call)
-{
-    FL_LIST_EACH(link, &call->channel->calls)
-    {
-        const struct fl_rpc_client_call *other =
-            FL_CONTAINER_OF(link, struct fl_rpc_client_call, link);
-
-        if (other->host == call->host && other->connection != call->connection)
-            return true;
-    }
-    return false;
-}
-
 static void start_call(struct fl_rpc_client_call *call)
 {
     struct fl_rpc_channel *channel = call->channel;
@@ -248,7 +235,7 @@ static void start_call(struct fl_rpc_client_call *call)
                                            instance);
     if (call->handler->probe_ms != 0)
         probe_later(call);
-    if (call->handler->spares_older_calls && has_older_calls_at_endpoint(call)) {
+    if (call->handler->probes_first) {
         fl_rpc_client_call_probe(call);
         call->holds_back = true;
     } else {

@@ -419,31 +419,20 @@ static void on_alive(struct fl_rpc_client_call *call, void *ctx)
 }
 
 /* A unary call gets no headers before its message, like a stream behind a proxy that holds them. */
-TEST_WITH(a_call_spares_older_ones_until_its_server_answers_a_probe, struct bed *bed)
+TEST_WITH(the_answer_to_a_probe_releases_the_first_message, struct bed *bed)
 {
-    static const struct fl_rpc_call_handler sparing = {.on_message = on_message,
-                                                       .on_done = on_done,
-                                                       .on_alive = on_alive,
-                                                       .spares_older_calls = true};
-    struct result older, alone = {0}, later = {0};
+    static const struct fl_rpc_call_handler probing = {
+        .on_message = on_message, .on_done = on_done, .on_alive = on_alive, .probes_first = true};
+    struct result result = {0};
 
-    begin(bed, &older, "/t.T/Stream", NULL, 0, false);
-    alone.call = fl_rpc_channel_call(bed->channel, "/t.T/Unary", 5000, false, &sparing, &alone);
-    say(&alone, "echo");
-    fl_rpc_client_call_half_close(alone.call);
-    run_until_done(bed, &alone);
-    assert_int_equal(alone.alive, 0); /* on the same connection */
-
-    assert_true(fl_rpc_client_call_leave_endpoint(older.call));
-    later.call = fl_rpc_channel_call(bed->channel, "/t.T/Unary", 5000, false, &sparing, &later);
-    say(&later, "hold");
-    fl_rpc_client_call_half_close(later.call);
-    while (bed->held == NULL && later.done == 0)
+    result.call = fl_rpc_channel_call(bed->channel, "/t.T/Unary", 5000, false, &probing, &result);
+    say(&result, "hold");
+    fl_rpc_client_call_half_close(result.call);
+    while (bed->held == NULL && result.done == 0)
         turn(bed);
     assert_non_null(bed->held);
-    assert_int_equal(later.alive, 1);
-    fl_rpc_client_call_cancel(later.call);
-    fl_rpc_client_call_cancel(older.call);
+    assert_int_equal(result.alive, 1);
+    fl_rpc_client_call_cancel(result.call);
 }
 
 TEST_WITH(a_drain_loses_no_call, struct bed *bed)
