@@ -584,8 +584,11 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
         nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
 
     if (call != NULL && frame->hd.type == NGHTTP2_HEADERS &&
-        frame->headers.cat == NGHTTP2_HCAT_RESPONSE)
+        frame->headers.cat == NGHTTP2_HCAT_RESPONSE) {
         check_cluster(call);
+        if (call->handler->probes_first)
+            call->handler->on_alive(call, call->ctx);
+    }
     switch (frame->hd.type) {
     case NGHTTP2_HEADERS:
     case NGHTTP2_DATA:

@@ -69,9 +69,10 @@ struct fl_rpc_call_handler {
     /* The caller repeats the call if its connection ends. If all calls do, a quick connection to
      * the only endpoint can be replaced after less than a second of silence. */
     bool is_repeatable;
-    /* The first message waits until the server itself has answered, and on_alive follows. Either
-     * the response headers or the answer to a probe will do: a proxy may hold back the headers, and
-     * a balancer may send the probe to a frozen server. */
+    /* The first message waits until a server has answered, not only a proxy. Either the response
+     * headers or the answer to a probe will do: a proxy may hold back the headers, and a balancer
+     * may send the probe to a frozen server. Only the headers cause on_alive, because the probe may
+     * also reach a healthy server while the call does not. */
     bool probes_first;
 };
 

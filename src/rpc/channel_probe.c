@@ -76,10 +76,10 @@ void fl_rpc_probe__note_alive(struct link *link)
     struct fl_rpc_client_call *prober = link->prober;
 
     link->prober = NULL;
-    if (prober != NULL) {
-        (void)nghttp2_session_resume_data(link->session, prober->stream_id); /* if it has waited */
+    if (prober != NULL && prober->was_sent)
         prober->handler->on_alive(prober, prober->ctx);
-    }
+    else if (prober != NULL) /* see `probes_first` */
+        (void)nghttp2_session_resume_data(link->session, prober->stream_id);
     if (link->is_ready) {
         end_race(link);
         end_probe_for_other(link);

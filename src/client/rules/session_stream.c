@@ -21,9 +21,10 @@
 /* Limits for long TTLs: a client with a TTL of an hour must not wait for minutes. */
 #define BACKOFF_MS_MAX        5000
 #define ANSWER_TIMEOUT_MS_MAX 5000
-/* A switch can afford one more round trip if this many fit into the TTL, and into the timeout. */
-#define ROUND_TRIPS_PER_TTL     30
-#define ROUND_TRIPS_PER_TIMEOUT 15
+/* A switch can afford one more round trip if this many fit into the TTL, and into the timeout. With
+ * TLS, it then takes six, and `fencelock run` has only a sixth of the TTL for them. */
+#define ROUND_TRIPS_PER_TTL     60
+#define ROUND_TRIPS_PER_TIMEOUT 30
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {

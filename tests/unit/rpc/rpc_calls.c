@@ -418,11 +418,12 @@ static void on_alive(struct fl_rpc_client_call *call, void *ctx)
     ((struct result *)ctx)->alive++;
 }
 
-/* A unary call gets no headers before its message, like a stream behind a proxy that holds them. */
-TEST_WITH(the_answer_to_a_probe_releases_the_first_message, struct bed *bed)
+static const struct fl_rpc_call_handler probing = {
+    .on_message = on_message, .on_done = on_done, .on_alive = on_alive, .probes_first = true};
+
+/* A unary call gets no headers before its answer, like a stream behind a proxy that holds them. */
+TEST_WITH(a_probe_releases_the_first_message_and_only_headers_prove_life, struct bed *bed)
 {
-    static const struct fl_rpc_call_handler probing = {
-        .on_message = on_message, .on_done = on_done, .on_alive = on_alive, .probes_first = true};
     struct result result = {0};
 
     result.call = fl_rpc_channel_call(bed->channel, "/t.T/Unary", 5000, false, &probing, &result);
@@ -431,8 +432,10 @@ TEST_WITH(the_answer_to_a_probe_releases_the_first_message, struct bed *bed)
     while (bed->held == NULL && result.done == 0)
         turn(bed);
     assert_non_null(bed->held);
+    assert_int_equal(result.alive, 0);
+    finish(bed->held, FL_RPC_OK);
+    run_until_done(bed, &result);
     assert_int_equal(result.alive, 1);
-    fl_rpc_client_call_cancel(result.call);
 }
 
 TEST_WITH(a_drain_loses_no_call, struct bed *bed)
