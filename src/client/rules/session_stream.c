@@ -22,9 +22,10 @@
 #define BACKOFF_MS_MAX        5000
 #define ANSWER_TIMEOUT_MS_MAX 5000
 /* A switch can afford one more round trip if this many fit into the TTL, and into the timeout. With
- * TLS, it then takes six, and `fencelock run` has only a sixth of the TTL for them. */
+ * TLS, it then takes six, and `fencelock run` has only a sixth of the TTL for them. A request has
+ * already waited for eight more (silence.h). */
 #define ROUND_TRIPS_PER_TTL     60
-#define ROUND_TRIPS_PER_TIMEOUT 30
+#define ROUND_TRIPS_PER_TIMEOUT 15
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {

@@ -522,8 +522,8 @@ TEST_WITH(only_a_client_with_a_round_trip_to_spare_waits_before_it_resumes, stru
     assert_true(spares_kept_stream(sim, 3000, 400, 50));
     assert_true(spares_kept_stream(sim, 3000, 50, 400));
     assert_false(spares_kept_stream(sim, 3000, 51, 51));
-    assert_true(spares_kept_stream(sim, 60000, 166, 166)); /* the timeout is 5 s */
-    assert_false(spares_kept_stream(sim, 60000, 167, 167));
+    assert_true(spares_kept_stream(sim, 60000, 333, 333)); /* the timeout is 5 s */
+    assert_false(spares_kept_stream(sim, 60000, 334, 334));
 }
 
 TEST_WITH(a_resume_that_has_waited_for_a_probe_gets_its_full_time, struct sim *sim)
