@@ -367,23 +367,17 @@ void app_pause(struct app *app, uint64_t until_us)
         app->process.paused_until_us = until_us;
 }
 
-static void wake_if_due(struct alarm *alarm)
-{
-    if (alarm->at_us != UINT64_MAX && alarm->at_us <= alarm->process->time->now_us)
-        alarm_set(alarm, 0);
-}
-
 void app_wake(struct app *app)
 {
     if (!app->process.is_up || !process_is_paused(&app->process))
         return;
     app->process.paused_until_us = 0;
-    wake_if_due(&app->loop.alarm);
-    wake_if_due(&app->loop.end_of_turn);
-    wake_if_due(&app->reopen);
+    alarm_wake(&app->loop.alarm);
+    alarm_wake(&app->loop.end_of_turn);
+    alarm_wake(&app->reopen);
     for (unsigned i = 0; i < n_workers(app); i++) {
-        wake_if_due(&app->workers[i].timer);
-        wake_if_due(&app->workers[i].alarm);
+        alarm_wake(&app->workers[i].timer);
+        alarm_wake(&app->workers[i].alarm);
     }
 }
 

@@ -623,6 +623,27 @@ void region_faults_end(struct region *g)
     g->has_faults = false;
 }
 
+static void wake_replica(struct replica *r)
+{
+    alarm_set(&r->alarm, process_now_ms(&r->process));
+    for (unsigned id = 1; id <= REPLICAS_MAX; id++) {
+        alarm_wake(&r->met[id].transfer.read);
+        alarm_wake(&r->met[id].transfer.give_up);
+    }
+    if (r->confirmation != NULL) {
+        alarm_wake(&r->loop.alarm);
+        alarm_wake(&r->loop.end_of_turn);
+    }
+}
+
+static void wake_gateway(struct gateway_host *host)
+{
+    alarm_set(&host->loop.alarm, process_now_ms(&host->process));
+    alarm_wake(&host->loop.end_of_turn);
+    for (unsigned i = 0; i < host->n_targets; i++)
+        alarm_wake(&host->links[i].dial);
+}
+
 void region_heal(struct region *g)
 {
     net_heal(g->net);
@@ -640,13 +661,13 @@ void region_heal(struct region *g)
         r->process.paused_until_us = 0;
         on_restart(g, i, NULL, 0);
         if (r->process.is_up)
-            alarm_set(&r->alarm, process_now_ms(&r->process));
+            wake_replica(r);
     }
     for (unsigned i = 0; i < g->options.gateways; i++) {
         g->gateways[i].process.paused_until_us = 0;
         on_gateway_restart(g, i, NULL, 0);
         if (g->gateways[i].process.is_up)
-            alarm_set(&g->gateways[i].loop.alarm, process_now_ms(&g->gateways[i].process));
+            wake_gateway(&g->gateways[i]);
     }
     for (unsigned i = 0; i < g->options.apps; i++) {
         on_app_restart(g, i, NULL, 0);

@@ -68,3 +68,9 @@ void alarm_set(struct alarm *alarm, uint64_t own_ms)
     if (alarm->at_us < alarm->next_us)
         come_back(alarm, alarm->at_us);
 }
+
+void alarm_wake(struct alarm *alarm)
+{
+    if (alarm->at_us != UINT64_MAX && alarm->at_us <= alarm->process->time->now_us)
+        alarm_set(alarm, 0);
+}

@@ -40,5 +40,7 @@ struct alarm {
 void alarm_init(struct alarm *alarm, struct process *process, void (*fire)(void *ctx), void *ctx);
 /* In the time of the process's clock; UINT64_MAX: never. */
 void alarm_set(struct alarm *alarm, uint64_t own_ms);
+/* The stop of its process has ended early. */
+void alarm_wake(struct alarm *alarm);
 
 #endif
