@@ -406,12 +406,6 @@ TEST_WITH(new_endpoints_count_from_the_next_connection_on, struct bed *bed)
     fl_rpc_server_free(old);
 }
 
-static void note_drained(void *ctx)
-{
-    *(bool *)ctx = true;
-}
-
-/* During a drain, open calls finish, and new calls use the next server. */
 static void on_alive(struct fl_rpc_client_call *call, void *ctx)
 {
     (void)call;
@@ -438,6 +432,12 @@ TEST_WITH(a_probe_releases_the_first_message_and_only_headers_prove_life, struct
     assert_int_equal(result.alive, 1);
 }
 
+static void note_drained(void *ctx)
+{
+    *(bool *)ctx = true;
+}
+
+/* During a drain, open calls finish, and new calls use the next server. */
 TEST_WITH(a_drain_loses_no_call, struct bed *bed)
 {
     struct fl_rpc_server *old = bed->server;
