@@ -8,10 +8,9 @@ import interface
 import released
 
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
-# The kinds of facts, by the first release whose record has them.
-KINDS = {None: {"c", "proto", "option", "variable", "metric", "json"},
-         released.BINARY_SINCE: {"binary", "python", "node", "go", "java"},
-         released.KITS_SINCE: {"spring", "postgresql", "mysql", "sqlite"}}
+PROMISED = interface.promised_by(released.last())
+KINDS = {"c", "proto", "option", "variable", "metric", "json", "binary", "python", "node", "go", "java", "spring",
+         "postgresql", "mysql", "sqlite"}
 
 
 def has_option(fact):
@@ -34,24 +33,23 @@ class Kept(unittest.TestCase):
 
     def test_a_released_symbol_version_has_the_same_symbols(self):
         """Else a newer program would start with an older library, and fail at its first call of the new symbol."""
-        promised = symbols(interface.record_of(released.commits()[-1]).read_text().splitlines())
+        promised = symbols(PROMISED)
         versions = {version for _, version in promised}
         self.assertIn(("fl_release_lease_by_token", "FENCELOCK_0.1"), promised)
         self.assertEqual({symbol for symbol in symbols(self.today) if symbol[1] in versions}, promised)
 
     def test_nothing_is_removed_or_changed(self):
-        today = set(self.today)
+        self.assertEqual({fact.split()[0] for fact in PROMISED}, KINDS)
         for commit in released.commits():
             with self.subTest(commit):
-                promised = set(interface.record_of(commit).read_text().splitlines())
-                kinds = {kind for since in KINDS if commit in released.commits(since) for kind in KINDS[since]}
-                self.assertEqual({fact.split()[0] for fact in promised}, kinds)
-                today |= set(filter(has_option, promised - today))
-                if promised - today:
-                    self.fail("\n  ".join([f"release {commit} had, and this tree lacks:", *sorted(promised - today)]))
+                if lost := [fact for fact in interface.recorded(commit) - self.today if not has_option(fact)]:
+                    self.fail("\n  ".join([f"release {commit} had, and this tree lacks:", *sorted(lost)]))
+
+    def test_each_fact_is_recorded_once(self):
+        self.assertEqual(sum(len(interface.recorded(commit)) for commit in released.commits()), len(PROMISED))
 
     def test_new_types_can_grow(self):
-        promised = frozen_types(interface.record_of(released.commits()[-1]).read_text().splitlines())
+        promised = frozen_types(PROMISED)
         self.assertEqual({fact.split()[0] for fact in promised}, {"go", "java"})
         self.assertEqual(frozen_types(self.today) - promised, set(), "see docs/internals/extending.md#a-public-type")
 

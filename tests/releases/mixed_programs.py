@@ -74,13 +74,12 @@ class Mixed(unittest.TestCase):
                 subprocess.run(tests[name]["cmd"], cwd=build, env={**inherited, **tests[name]["env"], **environment},
                                check=True)
 
-    def test_the_records_are_those_of_the_real_releases(self):
-        for commit in released.commits():
-            self.assertEqual(set(interface.record_of(commit).read_text().splitlines()), interface.of_release(commit))
+    def test_the_record_is_that_of_the_real_release(self):
+        self.assertEqual(interface.recorded(released.last()), interface.added_by_last_release())
 
     def test_each_tool_with_the_other_node(self):
         for commit, old in self.releases():
-            fields = {fact for fact in interface.record_of(commit).read_text().splitlines() if fact.startswith("json")}
+            fields = {fact for fact in interface.promised_by(commit) if fact.startswith("json")}
             for tool, node in (old, BUILD), (BUILD, old):
                 seen = interface.programs.tour(tool / "bin/fencelock", node / "bin/fencelockd", self.scratch())
                 self.assertEqual(fields - seen, set())

@@ -13,7 +13,6 @@ KINDS_SINCE = "15dc6d8f"  # format level 2: sets, leases, values, slots and newe
 PERMITS_SINCE = "eb4e60ea"  # format level 3: several permits, leases that keep their place, and fast sessions
 LIMITS_SINCE = "c447fb11"  # format level 4: pools of mixed limits, and releases by token
 RETURNS_SINCE = "ee478d10"  # format level 5: unused leases are returned
-KITS_SINCE = "ee478d10"  # the recorded interface includes the SQL kits and fencelock-spring
 
 
 def commits(since=None):
@@ -23,6 +22,11 @@ def commits(since=None):
     if not found:
         raise RuntimeError("tests/releases/commits lists no release")
     return found[found.index(since):] if since else found
+
+
+def last():
+    """The only release whose nodes may share a cluster with today's (docs/operations/versions.md)."""
+    return commits()[-1]
 
 
 @contextlib.contextmanager

@@ -8,27 +8,30 @@ import released
 from . import c_api, grpc_api, kits, packages, programs
 
 
-def facts(source, build, with_kits=True):
+def facts(source, build):
     """Without the options: --help need not name an alias, so programs.accepts() checks them."""
     with tempfile.TemporaryDirectory() as scratch:
         paths = [pathlib.Path(path) for path in (source, build, scratch)]
-        parts = c_api, grpc_api, packages, programs, *([kits] if with_kits else [])
-        return {fact for part in parts for fact in part.facts(*paths)}
-
-
-def build(commit):
-    has_packages = pathlib.Path(released.source(commit), "clients").exists()
-    return pathlib.Path(released.build(commit, "examples/leader", *(packages.TARGETS if has_packages else ())))
-
-
-def of_release(commit):
-    """Builds the commit."""
-    with_kits = commit in released.commits(since=released.KITS_SINCE)
-    found = facts(released.source(commit), build(commit), with_kits) | set(programs.options(build(commit)))
-    if commit in released.commits(since=released.BINARY_SINCE):
-        return found
-    return {fact for fact in found if not fact.startswith("binary ")}
+        return {fact for part in (c_api, grpc_api, packages, programs, kits) for fact in part.facts(*paths)}
 
 
 def record_of(commit):
+    """The file with the facts that no earlier record has."""
     return pathlib.Path(released.HERE, commit, "interface.txt")
+
+
+def recorded(*commits):
+    return {fact for commit in commits for fact in record_of(commit).read_text().splitlines()}
+
+
+def promised_by(commit):
+    """Including what the releases before it promised."""
+    commits = released.commits()
+    return recorded(*commits[:commits.index(commit) + 1])
+
+
+def added_by_last_release():
+    """Builds that release."""
+    *earlier, last = released.commits()
+    build = pathlib.Path(released.build(last, "examples/leader", *packages.TARGETS))
+    return (facts(released.source(last), build) | set(programs.options(build))) - recorded(*earlier)

@@ -8,8 +8,6 @@ TARGETS = ["packages", "tests/clients/python-installed", "tests/clients/node/nod
 
 
 def facts(source, build, _scratch):
-    if not (source / "clients").exists():
-        return
     listers = {
         "python": ["env", f"PYTHONPATH={build}/tests/clients/python-installed", sys.executable, HERE / "names.py"],
         "node": ["node", HERE / "names.js", build / "tests/clients/node/node-installed"],
