@@ -10,7 +10,7 @@ import released
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 PROMISED = interface.promised_by(released.last())
 KINDS = {"c", "proto", "option", "variable", "metric", "json", "binary", "python", "node", "go", "java", "spring",
-         "postgresql", "mysql", "sqlite"}
+         "typescript", "postgresql", "mysql", "sqlite"}
 
 
 def has_option(fact):

@@ -12,6 +12,7 @@ foreach name, needs : {
     'stored_data': [['releases'], 5, []],
     'conversion': [['releases'], 10, []],
     'kept_interface': [['releases'], 20, all_clients],
+    'interface_changes': [['releases'], 2, node_installed],
     'conversion_live': [['releases', 'long'], 120, []],
     'released_neighbours': [['releases', 'long'], 30, []],
     'released_gateway': [['releases', 'long'], 120, []],

@@ -13,14 +13,26 @@ def members(record):
             yield node
 
 
+def macros_of(code, clang=("clang", "-xc", "-")):
+    definitions = check_output([*clang, "-E", "-dM"], input=code, text=True)
+    return dict(re.findall(r"(?mi)^#define (fl_\w+) ?(.*)$", definitions))
+
+
+def macro_facts(macros):
+    for name, value in macros.items():
+        if not name.endswith("_H"):
+            yield f"c {name}"
+            if "VERSION" not in name and not value.startswith("__attribute__"):
+                yield f"c {name} is defined as {value}"
+
+
 def facts(source, build, scratch):
     includes = "".join(f"#include <fencelock/{path.name}>\n" for path in sorted(source.glob("include/fencelock/*.h")))
     clang = ["clang", f"-I{source}/include", *check_output(["pkg-config", "--cflags", "libpq"], text=True).split(),
              "-xc", "-"]
     yield from (f"c header {name}" for name in re.findall("<(.*)>", includes))
-    macros = dict(re.findall(r"(?mi)^#define (fl_\w+) ?(.*)$",
-                             check_output([*clang, "-E", "-dM"], input=includes, text=True)))
-    yield from (f"c {name}" for name in macros if not name.endswith("_H"))
+    macros = macros_of(includes, clang)
+    yield from macro_facts(macros)
     numbers = []
     tree = json.loads(check_output([*clang, "-fsyntax-only", "-Xclang", "-ast-dump=json"], input=includes, text=True))
     for node in tree["inner"]:

@@ -20,6 +20,19 @@ def is_public(cls):
     return not is_hidden and not cls.__name__.startswith("_")
 
 
+def value_of(default):
+    """A sentinel has no value that a caller could rely on."""
+    return "an object" if " at 0x" in repr(default) else repr(default)
+
+
+def describe_calls(name, parameters):
+    """One fact for each number of positional arguments: a new parameter keeps these facts only if it is optional."""
+    positional = [p for p in parameters if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+    keywords = sorted(p.name for p in parameters if p.kind == p.KEYWORD_ONLY and p.default is p.empty)
+    for count in range(sum(p.default is p.empty for p in positional), len(positional) + 1):
+        print(f"{name} takes {count} arguments", *keywords, sep=" and ")
+
+
 def describe_function(name, function):
     parameters = [p for p in inspect.signature(function).parameters.values() if not p.name.startswith("_")]
     for position, parameter in enumerate(parameters):
@@ -27,8 +40,12 @@ def describe_function(name, function):
             print(f"{name}({parameter.name})")
         if parameter.kind == parameter.POSITIONAL_OR_KEYWORD:
             print(f"{name}({parameter.name}) at {position}")
+        if parameter.kind == parameter.VAR_KEYWORD:
+            print(f"{name} takes further keywords")
         if parameter.default is not parameter.empty:
             print(f"{name}({parameter.name}) is optional")
+            print(f"{name}({parameter.name}) defaults to {value_of(parameter.default)}")
+    describe_calls(name, parameters)
 
 
 def attributes_set_by(method):
@@ -55,7 +72,7 @@ def describe(name, thing):
     print(name)
     if inspect.isclass(thing):
         describe_class(name, thing)
-    elif inspect.isfunction(thing):
+    elif inspect.isfunction(inspect.unwrap(thing)) or inspect.ismethod(thing):
         describe_function(name, thing)
 
 

@@ -8,9 +8,11 @@ TARGETS = ["packages", "tests/clients/python-installed", "tests/clients/node/nod
 
 
 def facts(source, build, _scratch):
+    node = build / "tests/clients/node/node-installed"
     listers = {
         "python": ["env", f"PYTHONPATH={build}/tests/clients/python-installed", sys.executable, HERE / "names.py"],
-        "node": ["node", HERE / "names.js", build / "tests/clients/node/node-installed"],
+        "node": ["node", HERE / "names.js", node],
+        "typescript": ["node", HERE / "declarations.js", node, *node.glob("node_modules/fencelock/*.d.ts")],
         "go": ["go", "run", HERE / "names.go", build / "clients/go/package"],
         "java": ["java", "-XX:TieredStopAtLevel=1", "-cp",
                  f"{build}/clients/java/package/fencelock.jar:/usr/share/java/jna.jar", HERE / "Names.java"],
