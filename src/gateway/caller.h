@@ -28,7 +28,7 @@ bool fl_gateway_has_valid_credential(const struct fl_gateway *gateway,
                                      const struct fl_caller *caller);
 
 /* For calls that the gateway answers itself: whether the caller has this right on all names; with
- * FL_RIGHTS_ALL, any right at all. */
+ * FL_RIGHTS_ALL, any right at all. An expired credential has none. */
 bool fl_gateway_allows(const struct fl_gateway *gateway, const struct fl_caller *caller,
                        enum fl_right right, struct fl_outcome *outcome);
 

@@ -68,7 +68,7 @@ bool fl_gateway__check_ready(const struct fl_gateway *gateway, struct fl_outcome
 bool fl_gateway_allows(const struct fl_gateway *gateway, const struct fl_caller *caller,
                        enum fl_right right, struct fl_outcome *outcome)
 {
-    if (!fl_gateway__check_ready(gateway, outcome))
+    if (!fl_gateway__check_credential(gateway, caller, FL_REQ_STATUS, outcome))
         return false;
     if (right == FL_RIGHTS_ALL
             ? fl_rules_know(gateway->rules, caller->identity, right)
