@@ -49,6 +49,9 @@ struct fl_budget {
         size_t n, bytes;
     } hosts[FL_BUDGET_HOSTS];
     uint64_t next_log_ms;
+    /* The last connection that got a reserved descriptor, until it leaves. */
+    const struct fl_budget_entry *in_reserve;
+    size_t n_that_fit; /* connections at that time */
 };
 
 void fl_budget_init(struct fl_budget *budget);

@@ -203,3 +203,26 @@ TEST(the_host_with_most_descriptors_closes_no_idle_client_of_others)
     fl_budget_leave(&budget, &last);
     end(&idle, 1);
 }
+
+TEST(idle_connections_never_use_up_the_reserved_descriptors)
+{
+    const struct rlimit few = {100, 100};
+    const struct sockaddr_in from = {.sin_family = AF_INET};
+    static struct fl_budget_entry by_fd[100];
+
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &few), 0);
+    begin(MIB);
+    for (unsigned i = 0; i < MANY; i++) {
+        int fd = 0;
+
+        while (fl_budget_has(&by_fd[fd]))
+            fd++;
+        assert_in_range(fd, 0, 75);
+        by_fd[fd] = (struct fl_budget_entry){.evict = evict};
+        assert_int_equal(
+            fl_budget_enter(&budget, &by_fd[fd], fd, (const struct sockaddr *)&from, 0), 0);
+        assert_true(fl_budget_has(&by_fd[fd]));
+    }
+    assert_int_equal(count(by_fd, 100), 75);
+    end(by_fd, 100);
+}
