@@ -107,10 +107,20 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     free(c);
 }
 
+static size_t get_usage(const struct fl_conn *conn, void *ctx, bool *ret_is_busy)
+{
+    const struct fl_framed *c = ctx;
+
+    (void)conn;
+    *ret_is_busy = false;
+    return c->in.capacity;
+}
+
 static const struct fl_conn_handler conn_handler = {
     .on_open = on_open,
     .on_read = on_read,
     .on_drained = on_drained,
+    .get_usage = get_usage,
     .on_close = on_close,
 };
 
