@@ -51,6 +51,8 @@ bool kube_api_init(struct kube_api *api)
     api->tls = SSL_CTX_new(TLS_client_method());
     if (api->tls == NULL || SSL_CTX_load_verify_file(api->tls, ACCOUNT "ca.crt") != 1)
         return false;
+    if (SSL_CTX_get_min_proto_version(api->tls) < TLS1_2_VERSION)
+        SSL_CTX_set_min_proto_version(api->tls, TLS1_2_VERSION);
     SSL_CTX_set_verify(api->tls, SSL_VERIFY_PEER, NULL);
     checks = SSL_CTX_get0_param(api->tls);
     return X509_VERIFY_PARAM_set1_ip_asc(checks, api->host) == 1 ||
