@@ -9,6 +9,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'fence.c',
     'pool.c',
     'settings.c',
+    'sync.c',
     'table.c',
     'cluster/backup.c',
     'cluster/backup_series.c',

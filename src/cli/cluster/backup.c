@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "cli/cli.h"
 #include "cli/cluster/backup_series.h"
+#include "cli/sync.h"
 
 /* At most this many bytes are being written to the disk. */
 #define WRITE_OUT_SIZE (1u << 20)
@@ -59,25 +60,10 @@ static void start_writeback(struct writing *w)
 }
 
 /* A file with the final name is complete. */
-static int sync_and_rename(struct writing *w)
+static void sync_and_rename(struct writing *w)
 {
-    char *directory = fl_xstrdup(w->path), *slash = strrchr(directory, '/');
-    int file;
-
-    if (fsync(w->file) != 0 || rename(w->temporary_path, w->path) != 0) {
+    if (fsync(w->file) != 0 || rename(w->temporary_path, w->path) != 0 || !cli_sync_parent(w->path))
         w->error = errno;
-        free(directory);
-        return -1;
-    }
-    if (slash != NULL)
-        slash[slash == directory ? 1 : 0] = '\0';
-    file = open(slash != NULL ? directory : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (file >= 0) {
-        fsync(file);
-        close(file);
-    }
-    free(directory);
-    return 0;
 }
 
 /* Runs before the last request, which tells the cluster that this backup is good. */
@@ -260,7 +246,7 @@ static int write_and_rename(struct writing *w)
         w->error = S_ISDIR(status.st_mode) ? EISDIR : EEXIST; /* rename() would replace it */
         return report_write_error(w, w->path);
     }
-    w->file = open(w->temporary_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    w->file = open(w->temporary_path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     /* A series has its own lock. On SMB, this one would keep the check from reading the file. */
     if (w->file >= 0 && w->keep == 0 && !is_only_writer(w)) {
         close(w->file);
@@ -271,6 +257,8 @@ static int write_and_rename(struct writing *w)
         if (!lacks_room_in_series(w)) /* else the backup's head must say whose files may go */
             return report_write_error(w, w->temporary_path);
     }
+    if (w->file >= 0) /* it may have existed before. Not every file system has modes */
+        (void)fchmod(w->file, 0600);
     code = receive_backup(w);
     if (!w->is_stored)
         unlink(w->temporary_path);

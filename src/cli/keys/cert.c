@@ -8,6 +8,7 @@
 #include "base/value.h"
 #include "cli/cli.h"
 #include "cli/keys/certificate.h"
+#include "cli/sync.h"
 
 #define DAY_S 86400
 /* Ten years: a new CA must be copied to every machine. */
@@ -82,7 +83,7 @@ static bool ensure_ca(const struct cert_request *request, char *error)
         snprintf(error, CERTIFICATE_ERROR_BYTES, "no CA in %s: check --dir", request->dir);
         return false;
     }
-    if (mkdir(request->dir, 0700) < 0 && errno != EEXIST) {
+    if ((mkdir(request->dir, 0700) < 0 && errno != EEXIST) || !cli_sync_parent(request->dir)) {
         snprintf(error, CERTIFICATE_ERROR_BYTES, "%s: %s", request->dir, strerror(errno));
         return false;
     }
@@ -131,6 +132,8 @@ static int change_ca(struct cert_request *request)
                                  : certificate_renew_ca(dir, name_ca(now_s, name, sizeof name),
                                                         now_s - EARLIER_S, now_s + valid_s, error)))
         return cli_error("%s", error);
+    if (!cli_sync_directory(dir))
+        return cli_error("cannot write %s: %s", dir, strerror(errno));
     if (request->common->json)
         cli_print_json(json_pack("{s:s}", "dir", dir));
     else if (request->drops_old_cas)
@@ -177,6 +180,8 @@ static int cert(struct cli_common *common, int argc, char **argv)
     c->until_s = (int64_t)time(NULL) + (request.valid_s != 0 ? request.valid_s : VALID_S);
     if (!ensure_ca(&request, error) || !certificate_make(c, error))
         return cli_error("%s", error);
+    if (!cli_sync_directory(c->dir))
+        return cli_error("cannot write %s: %s", c->dir, strerror(errno));
     print_created(&request);
     return 0;
 }

@@ -96,6 +96,7 @@ static bool write_new(const char *path, mode_t mode, EVP_PKEY *key, X509 *cert, 
                                     : strerror(errno));
     is_written = key != NULL ? PEM_write_PrivateKey(file, key, NULL, NULL, 0, NULL, NULL) == 1
                              : PEM_write_X509(file, cert) == 1 && fputs(rest, file) >= 0;
+    is_written = is_written && fflush(file) == 0 && (fsync(fd) == 0 || errno == EINVAL);
     if (fclose(file) == 0 && is_written)
         return true;
     (void)unlink(path);

@@ -16,6 +16,7 @@
 #include "base/file.h"
 #include "base/str.h"
 #include "cli/cli.h"
+#include "cli/sync.h"
 
 #define SECRET_BYTES 32
 /* So that people and secret scanners recognize the credential. */
@@ -138,8 +139,8 @@ static int credential(struct cli_common *common, int argc, char **argv)
         return cli_usage_error(common, "IDENTITY must be 1 to 128 bytes of text");
     if (fl_has_credential(identity.data))
         return cli_usage_error(common, "IDENTITY must be a name such as payments, not a secret");
-    descriptor = file != NULL ? open(file, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0666) : -1;
-    if (file != NULL && descriptor < 0)
+    descriptor = file != NULL ? open(file, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0644) : -1;
+    if (file != NULL && (descriptor < 0 || !cli_sync_parent(file)))
         return cli_error("%s: %s", file, strerror(errno));
     return make(common, identity.data, days, file, descriptor);
 }

@@ -1,4 +1,5 @@
 #include "cli/run/lease.h"
+#include "cli/sync.h"
 
 #include <errno.h>
 #include <fencelock/admin.h>
@@ -463,7 +464,7 @@ int cli_acquire_lease(struct cli_common *common, struct lock_request *request, c
     if (!is_repeat) {
         wait.record = (struct keeper_record){0};
         snprintf(wait.record.name, sizeof wait.record.name, "%s", request->members[0].name);
-        if (fl_lease_new_id(wait.record.lease_id) < 0 ||
+        if (fl_lease_new_id(wait.record.lease_id) < 0 || !cli_sync_parent(path) ||
             (!is_held && !keeper_write_lease(file, &wait.record, request)))
             return report_unwritten_id(&wait);
         request_lease(&wait, request, &lock, &error);
