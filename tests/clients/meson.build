@@ -76,3 +76,8 @@ test('outdated_table_c', python,
     env: rig_environment,
     depends: [c_interpreter, fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)
+test('trusted_servers', python,
+    args: [files('conformance/trust.py'), c_interpreter.full_path(), go_pure.full_path() / 'interpreter'],
+    env: rig_environment,
+    depends: [c_interpreter, go_pure, fencelock_tool, fencelockd],
+    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 5)

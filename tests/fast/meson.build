@@ -15,6 +15,7 @@ foreach name, spec : {
     'fast_failover': ['failover.py', 'redis-server'],
     'fast_gateway': ['gateway.py', 'redis-server'],
     'fast_gateway_faults': ['gateway_faults.py', 'redis-server'],
+    'fast_lua_scripts': ['lua_scripts.py', 'redis-server'],
     'fast_lists': ['lists.py', 'redis-server'],
     'fast_list_waits': ['list_waits.py', 'redis-server', 'Announcement'],
     'fast_list_waits_long': ['list_waits.py', 'redis-server', 'Crash'],

@@ -20,7 +20,9 @@ unit_tests = [
     ['node', ['node_answers', 'node_backups', 'node_first_entry', 'node_history', 'node_meter', 'node_pace', 'node_watch'], ['node/node_rig.c'], [node_dep]],
     ['node', ['node_level'], ['node/node_rig.c', '../cluster/raft/next_level.c'], [node_dep]], # core/level.c of the next release
     ['net', ['net_budget', 'net_framed'], [], [net_dep, threads]],
+    ['net', ['net_clocks'], ['../../src/client/link/clock.c'], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=clock_gettime')]],
     ['net', ['net_loop'], [], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=uv_tcp_init')]],
+    ['net', ['net_pem'], [], [net_dep, openssl, declare_dependency(link_args: '-Wl,--wrap=free')]],
     ['net', ['net_tls'], ['../../src/cli/keys/certificate.c'], [net_dep, openssl]],
     ['recovery', ['raft_backup'], [], [recovery_dep]],
     ['raft', ['raft_fitness', 'raft_gossip', 'raft_message'], [], [raft_dep]],

@@ -14,6 +14,11 @@ test('outdated_table_go_pure', python,
     env: rig_environment,
     depends: [go_pure, fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)
+test('suspend_go_pure', python,
+    args: [files('suspend.py'), go_pure.full_path() / 'interpreter'],
+    env: rig_environment,
+    depends: [go_pure, fencelock_tool, fencelockd],
+    suite: 'clients', protocol: 'exitcode', timeout: 300)
 foreach name : ['settings', 'frozen', 'stalls']
     test(name + '_go_pure', python,
         args: [files('../conformance' / name + '.py'), go_pure.full_path() / 'interpreter'],

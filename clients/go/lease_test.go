@@ -1,0 +1,16 @@
+package fencelock
+
+import "testing"
+
+func TestEachDigitOfALeaseIDIsRandom(t *testing.T) {
+	for fromEnd := 1; fromEnd <= 32; fromEnd++ {
+		seen := map[byte]bool{}
+		for i := 0; i < 100; i++ {
+			id := NewLeaseID()
+			seen[id[len(id)-fromEnd]] = true
+		}
+		if len(seen) <= 8 {
+			t.Fatalf("digit %d from the end has only %d values", fromEnd, len(seen))
+		}
+	}
+}

@@ -1,0 +1,145 @@
+"""Each limit on a connection, with as little input as reaches it. gateway/floods.py tests the limits under load."""
+import contextlib
+import hashlib
+import http.client
+import os
+import resource
+import socket
+import ssl
+import struct
+import unittest
+
+from cluster.daemon.typed_input import NODE, TLS, Programs
+from rig import PATIENCE, TOOL, free_address, output
+
+SMALL = NODE + "disk_reserve = 4M\nhttp_listen = 127.0.0.1:0\n"
+DATA, HEADERS, RESET, SETTINGS, PING, GOAWAY, CONTINUATION = 0, 1, 3, 4, 6, 7, 9
+END_STREAM = ACK = 1
+END_HEADERS = 4
+
+
+def frame(kind, payload=b"", flags=0, stream=0):
+    return len(payload).to_bytes(3) + struct.pack(">BBI", kind, flags, stream) + payload
+
+
+def head(*more, stream=1, flags=END_HEADERS):
+    fields = [(":method", "POST"), (":scheme", "http"), (":path", "/fencelock.v1.AdminService/Status"),
+              (":authority", "a"),
+              ("content-type", "application/grpc"), ("te", "trailers"), *more]
+    block = b"".join(b"\0%c%s%c%s" % (len(name), name.encode(), len(value), value.encode()) for name, value in fields)
+    return frame(HEADERS, block, flags, stream)
+
+
+def call(*more, stream=1):
+    return head(*more, stream=stream) + frame(DATA, bytes(5), END_STREAM, stream)
+
+
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS)
+
+
+def outcome(link, data, stream=1):
+    """What becomes of the call: "answered", "refused", or "closed" with its connection. Answers pings meanwhile."""
+    result = "refused"
+    with contextlib.suppress(ConnectionError, ssl.SSLError), link.makefile("rb") as file:
+        link.sendall(data)
+        for _ in range(30):  # pings come every two seconds, so the socket never times out
+            if not (start := file.read(9)):
+                return "closed"
+            (kind, flags, number), payload = struct.unpack(">BBI", start[3:]), file.read(int.from_bytes(start[:3]))
+            if kind == GOAWAY:
+                return "closed"
+            if kind == PING and not flags & ACK:
+                link.sendall(frame(PING, payload, ACK))
+            if kind == DATA:
+                result = "answered"
+            if number == stream and (kind == RESET or flags & END_STREAM):
+                return result
+        return "still open"
+    return "closed"
+
+
+class Limits(Programs):
+    def connect(self, address):
+        return self.enterContext(socket.create_connection(address.split(":"), PATIENCE))
+
+    def test_what_is_too_large_or_too_frequent_is_refused(self):
+        endpoint = self.start(SMALL)[1]
+        for what, wanted, data in (
+                ("a usual call", "answered", call(*[("x", "y")] * 400)),
+                ("many headers", "refused", call(*[("x", "y")] * 600)),
+                ("many continuations", "closed", head(flags=0) + frame(CONTINUATION, stream=1) * 20 +
+                 frame(CONTINUATION, b"", END_HEADERS, 1) + frame(DATA, bytes(5), END_STREAM, 1)),
+                ("many settings", "closed", frame(SETTINGS, struct.pack(">HI", 99, 0) * 17) + call()),
+                ("many pings", "closed", frame(PING, bytes(8)) * 5 + call()),
+                ("many empty frames", "closed",
+                 head() + frame(DATA, stream=1) * 150000 + frame(DATA, bytes(5), END_STREAM, 1))):
+            with self.subTest(what):
+                self.assertEqual(outcome(self.connect(endpoint), PREFACE + data), wanted)
+
+    def test_every_step_of_a_silent_client_has_a_time_limit(self):
+        self.call(TOOL, "cert", "node-1", "--host=127.0.0.1")
+        peer = free_address()
+        plain, secure = self.start(SMALL, peer=peer)[0], self.start(SMALL.replace("= data", "= other") + TLS)[0]
+        silent = [self.connect(address) for address in (plain.grpc, peer, secure.grpc, secure.http)]
+        self.assertEqual(outcome(self.connect(plain.grpc), PREFACE + head()), "refused")
+        for link in silent:
+            with contextlib.suppress(ConnectionResetError):
+                while link.recv(1000):  # or a TimeoutError
+                    pass
+
+    def test_unfinished_greetings_share_32_mib(self):
+        limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        if min(limit, int(output("cat", "/proc/sys/net/core/somaxconn"))) < 4096:
+            self.skipTest("this machine allows too few connections")
+        resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+        peer = free_address()
+        node = self.start(SMALL, peer=peer)[0]
+        node.stop()  # or on a busy machine, the first greetings would time out before the last ones are sent
+        for _ in range(3000):
+            self.connect(peer).sendall(struct.pack("<I", 16000) + bytes(15000))
+        node.cont()
+        node.await_log("they use too much memory")
+
+    def test_only_authenticated_connections_are_never_closed_to_make_room(self):
+        self.call(TOOL, "cert", "node-1", "--host=127.0.0.1")
+        valid, expired = (hashlib.sha256(secret).hexdigest() for secret in (b"valid", b"expired"))
+        self.write("credentials", f"ops sha256:{valid}\nops sha256:{expired} expires=2020-01-01\n")
+        node = self.start(f"{SMALL}{TLS}credentials = credentials\n")[0].await_log("became leader")
+
+        def client(protocol, kind):
+            """Returns a function that makes a request, and says whether the connection is still open."""
+            context = ssl.create_default_context(cafile=self.dir / "certs/ca.crt")
+            context.set_alpn_protocols([protocol])
+            if kind == "certificate":
+                context.load_cert_chain(self.dir / "certs/node-1.crt", self.dir / "certs/node-1.key")
+            headers = {} if kind in ("certificate", "anonymous") else {"authorization": f"Bearer {kind}"}
+            address = node.grpc if protocol == "h2" else node.http
+            link = self.enterContext(context.wrap_socket(self.connect(address), server_hostname="127.0.0.1"))
+
+            def is_open(stream):
+                if protocol == "h2":
+                    request = call(*headers.items(), stream=stream)
+                    return outcome(link, PREFACE + request if stream == 1 else request, stream) != "closed"
+                web = http.client.HTTPConnection(address)
+                web.sock = link
+                with contextlib.suppress(ConnectionError, ssl.SSLError):
+                    web.request("GET", "/v1/Monitor", headers=headers)
+                    return bool(web.getresponse().read())
+                return False
+            self.assertTrue(is_open(1))
+            return is_open
+
+        clients = {(protocol, kind): client(protocol, kind) for protocol in ("h2", "http/1.1")
+                   for kind in ("certificate", "valid", "anonymous", "unknown", "expired")}
+        limit = (len(os.listdir(f"/proc/{node.pid}/fd")) + 10) * 4 // 3  # ten more, and the reserve
+        resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (limit, limit))
+        for _ in range(80):  # the node keeps connections with and without a request in separate lists
+            self.connect(node.grpc)
+        for _ in range(20):
+            client("h2", "anonymous")
+        self.assertEqual({who for who, is_open in clients.items() if is_open(3)},
+                         {who for who in clients if who[1] in ("certificate", "valid")})
+
+
+if __name__ == "__main__":
+    unittest.main()
