@@ -31,7 +31,7 @@ test('throw_away_node', python,
     env: rig_environment,
     depends: [fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 300)
-test('identity', python,
+test('client_identity', python,
     args: files('../cluster/client/identity.py'),
     env: python_environment,
     depends: [python_installed, fencelock_tool, fencelockd],

@@ -180,6 +180,18 @@ static bool are_all_found(void)
     return found;
 }
 
+static uint64_t states_of(const char *text)
+{
+    char *end;
+    uint64_t states = strtoull(text, &end, 10);
+
+    if (states == 0 || *end != '\0') {
+        fprintf(stderr, "%s is neither a seeded bug nor a number of states\n", text);
+        exit(2);
+    }
+    return states;
+}
+
 int main(int argc, char **argv)
 {
     enum fl_bug bug = argc > 1 ? fl_bug_find(argv[1]) : FL_BUG_NONE;
@@ -191,6 +203,6 @@ int main(int argc, char **argv)
     else if (argc > 1 && strcmp(argv[1], "--bugs") == 0)
         is_good = are_all_found();
     else
-        is_good = search(argc > 1 ? strtoull(argv[1], NULL, 10) : world_plan.states_max, true);
+        is_good = search(argc > 1 ? states_of(argv[1]) : world_plan.states_max, true);
     return is_good ? 0 : 1;
 }

@@ -11,7 +11,7 @@ foreach name, spec : {
     'fast_waiters': ['waiters.py', 'redis-server', 'Order'],
     'fast_waiters_long': ['waiters.py', 'redis-server', 'Deployments'],
     'fast_waiters_valkey_long': ['waiters.py', 'valkey-server'],
-    'fast_sentinels': ['sentinels.py', 'redis-server'],
+    'fast_with_sentinels': ['sentinels.py', 'redis-server'],
     'fast_failover': ['failover.py', 'redis-server'],
     'fast_gateway': ['gateway.py', 'redis-server'],
     'fast_gateway_faults': ['gateway_faults.py', 'redis-server'],

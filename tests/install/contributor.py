@@ -15,6 +15,8 @@ if get_option('tests')
     test('fails', find_program('false'), suite: 'unit')
     test('skips', find_program('echo'), args: 'OK (skipped=2)')
     test('has_no_settings', find_program('sh'), args: ['-c', 'test -z "$FENCELOCK_CA"'])
+    test('has_the_usual_heap', find_program('sh'), args: ['-c', 'test -z "$MALLOC_TOP_PAD_"'])
+    test('selects_nothing', find_program('python3'), args: ['-m', 'unittest', '-k', 'mistyped'])
 endif
 """
 UNIT_TEST = f"{BUILD}/tests/unit/test_client_contract"
@@ -59,6 +61,12 @@ class RunTests(SmallProject):
 
     def test_reports_a_failure(self):
         self.assertEqual(self.verdict("unit", code=1), "1 passed, 1 failed")
+
+    def test_a_python_test_without_a_case_fails(self):
+        self.assertEqual(self.verdict("selects_nothing", code=1), "0 passed, 1 failed")
+
+    def test_other_programs_get_the_usual_allocator(self):
+        self.assertEqual(self.verdict("has_the_usual_heap"), "1 passed, 0 failed")
 
     def test_names_the_cases_that_this_machine_skips(self):
         self.assertIn("skipped: 2 of the cases of skips\n", self.call("scripts/run-tests", "skips").stdout)
@@ -129,6 +137,13 @@ class SeededBugs(SmallProject):
 class ByHand(unittest.TestCase):
     def test_a_mistyped_story_fails(self):
         self.assertIn("matches no test", run(UNIT_TEST, env=shell_of_a_user(STORY="mistyped"), code=1).stderr)
+
+    def test_a_mistyped_bug_or_seed_fails(self):
+        simulator = f"{BUILD}/tests/sim/region/fencelock-sim"
+        self.assertIn("begins with MISTYPED", run(simulator, "--bugs", "MISTYPED", code=1).stderr)
+        self.assertIn("MISTYPED is neither", run(f"{BUILD}/tests/explore/explore", "MISTYPED", code=2).stderr)
+        for words in "frehs", "1 --seeds many", "1 --seconds 1h", "1 --hours x", "--bugs INIT_ MISTYPED":
+            self.assertIn("usage:", run(simulator, *words.split(), code=2).stderr)
 
     def test_a_unit_test_sees_no_settings_of_the_user(self):
         env = shell_of_a_user(STORY="the_session_closes_*", FENCELOCK_CA="/missing", FENCELOCK_REDIS="not a server")

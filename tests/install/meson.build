@@ -7,7 +7,7 @@ test('installed', python,
 test('contributor', python,
     args: [files('contributor.py')],
     env: rig_environment,
-    depends: [fencelock_tool, unit_programs['client_contract']],
+    depends: [fencelock_tool, unit_programs['client_contract'], fencelock_sim, explore],
     suite: 'install', protocol: 'exitcode', timeout: 120, priority: 5)
 test('monitoring', python,
     args: [files('monitoring.py')],

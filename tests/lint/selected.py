@@ -95,6 +95,11 @@ class Selected(unittest.TestCase):
                    for name in unselected(text, commands)]
         self.assertEqual(missing, [], "add these to a meson.build")
 
+    def test_each_name_selects_one_test(self):
+        """The name is also that of its log, and of its result in an interrupted run."""
+        names = [test["name"] for test in introspect("tests")]
+        self.assertEqual({name for name in names if names.count(name) > 1}, set())
+
     def test_it_can_fail(self):
         cases = "class A(Case):\n    def test_a(self): pass\nclass B(Case):\n    def test_b(self): pass\n"
         self.assertEqual(unreached({"t/a.py": "import b", "t/b.py": cases, "t/c.py": cases}, {"t/a.py"}), ["t/c.py"])

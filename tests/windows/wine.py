@@ -53,9 +53,13 @@ class Wine:
         """Wine's services would otherwise inherit the pipes of the first program, and keep them open."""
         for folder in self.app, Path(self.env["WINEPREFIX"]):
             folder.mkdir(parents=True, exist_ok=True)
-        quiet = {"stdin": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-        subprocess.run(["wineserver", persistence], env=os.environ | self.env, stdout=subprocess.DEVNULL, **quiet)
-        self.call("wine", "winecfg", "-v", "win10", **quiet)
+        log = self.app.with_name("start.log")
+        with log.open("w") as file:
+            logged = {"cwd": self.app, "env": os.environ | self.env | {"WINEDEBUG": "fixme-all"},
+                      "stdin": subprocess.DEVNULL, "stdout": file, "stderr": file}
+            subprocess.run(["wineserver", persistence], **logged)  # fails if it already runs
+            if code := subprocess.call(["wine", "winecfg", "-v", "win10"], **logged):
+                raise RuntimeError(f"Wine does not start, exit code {code}:\n{log.read_text(errors='replace')}")
 
     def stop(self):
         self.call("wineserver", "-k")

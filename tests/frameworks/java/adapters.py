@@ -9,7 +9,7 @@ from frameworks import payments
 from frameworks.java import toolchain
 from frameworks.shop import Shop
 
-TESTS = toolchain.test_classes("shop") + toolchain.test_classes("jobs")
+TESTS = toolchain.test_classes("shop", "jobs")
 
 java = toolchain.java(sys.argv[1], is_crossed="crossed" in sys.argv[2:])
 with Shop(payments.TABLES + "CREATE TABLE booking (cents bigint); GRANT CREATE ON DATABASE shop TO payouts") as shop:

@@ -43,10 +43,13 @@ def release_files():
     return installed("java-release", [*sorted(PACKAGE.rglob("*.java")), *sorted(PACKAGE.rglob("pom.xml"))], install)
 
 
-def test_classes(package):
+def test_classes(*packages):
     """ONLY=PATTERN selects among them."""
-    names = [f"{package}.{source.stem}" for source in sorted(HERE.glob(f"{package}/*Test.java"))]
-    return [name for name in names if re.search(os.environ.get("ONLY", ""), name)]
+    names = [f"{package}.{source.stem}" for package in packages
+             for source in sorted(HERE.glob(f"{package}/*Test.java"))]
+    chosen = [name for name in names if re.search(os.environ.get("ONLY", ""), name)]
+    assert chosen, f"ONLY matches none of {names}"
+    return chosen
 
 
 def java(boot, without=(), is_crossed=False):

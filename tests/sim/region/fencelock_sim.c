@@ -131,12 +131,19 @@ static enum plot plot_of(const char *text)
     return plot;
 }
 
+static uint64_t number_of(const char *text)
+{
+    if (text[0] == '\0' || text[strspn(text, "0123456789")] != '\0')
+        usage();
+    return strtoull(text, NULL, 10);
+}
+
 /* "fresh": a different seed each time. */
 static uint64_t seed_of(const char *text)
 {
     if (strcmp(text, "fresh") == 0)
         return (uint64_t)time(NULL) * 1000;
-    return strtoull(text, NULL, 10);
+    return number_of(text);
 }
 
 int main(int argc, char **argv)
@@ -151,18 +158,21 @@ int main(int argc, char **argv)
         {"plot", required_argument, NULL, 'p'},   {NULL, 0, NULL, 0}};
     struct wishes wishes = {.plot = PLOTS, .commit = "-"};
     bool bugs = false;
+    char *end;
     int option;
 
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
         switch (option) {
         case 'n':
-            wishes.count = strtoull(optarg, NULL, 10);
+            wishes.count = number_of(optarg);
             break;
         case 's':
-            wishes.seconds = strtol(optarg, NULL, 10);
+            wishes.seconds = (long)number_of(optarg);
             break;
         case 'h':
-            wishes.hours = strtod(optarg, NULL);
+            wishes.hours = strtod(optarg, &end);
+            if (end == optarg || *end != '\0')
+                usage();
             break;
         case 'k':
             wishes.kinds_only = true;
@@ -201,9 +211,11 @@ int main(int argc, char **argv)
         }
     }
     fl_log_set_level(FL_LOG_NONE);
+    if (optind + 1 < argc)
+        usage();
     if (bugs)
         return kill_table_run(optind < argc ? argv[optind] : "",
-                              wishes.count > 0 ? wishes.count : BUG_SEEDS_MAX) == 0
+                              wishes.count > 0 ? wishes.count : BUG_SEEDS_MAX)
                    ? EXIT_SUCCESS
                    : EXIT_FAILURE;
     if (optind + 1 != argc)

@@ -334,7 +334,7 @@ static bool is_seen_by_chance(enum fl_bug bug)
     return bug < FL_BUG_RULE_OLD_TERM;
 }
 
-unsigned kill_table_run(const char *prefix, uint64_t seeds_max)
+bool kill_table_run(const char *prefix, uint64_t seeds_max)
 {
     unsigned survivors = 0, missed = 0, n = 0;
     struct seed_order orders[PLOTS];
@@ -357,7 +357,11 @@ unsigned kill_table_run(const char *prefix, uint64_t seeds_max)
     }
     for (enum plot plot = 0; plot < PLOTS; plot++)
         seed_order_free(&orders[plot]);
+    if (n == 0) {
+        fprintf(stderr, "this simulator looks for no seeded bug that begins with %s\n", prefix);
+        return false;
+    }
     printf("%u bugs: %u found, %u survive; %" PRIu64 " seeds miss %u, and may miss %d\n", n,
            n - survivors, survivors, seeds_max, missed, MISSED_MAX);
-    return missed > MISSED_MAX ? missed : survivors;
+    return missed <= MISSED_MAX && survivors == 0;
 }

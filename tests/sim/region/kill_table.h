@@ -2,12 +2,13 @@
 #ifndef FL_TESTS_SIM_KILL_TABLE_H
 #define FL_TESTS_SIM_KILL_TABLE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "../../seeded/bugs.h"
 
 /* Prints the seed that finds each bug whose name has the prefix. For bugs that this simulator
- * cannot show, runs the test that can. Returns the number of bugs that were not found. */
-unsigned kill_table_run(const char *prefix, uint64_t seeds_max);
+ * cannot show, runs the test that can. Returns whether there are such bugs, and all were found. */
+bool kill_table_run(const char *prefix, uint64_t seeds_max);
 
 #endif
