@@ -39,7 +39,7 @@ test:
 	$(install)
 	@scripts/run-tests $(SUITE)
 
-# Before a release: the long tests too (SUITE as above).
+# Before a release: the long tests too (SUITE as above). CONTINUE=1: only those that have not passed on this tree.
 test-all:
 	$(install)
 	@scripts/run-tests all $(SUITE)
@@ -80,6 +80,7 @@ packages:
 	@scripts/packages $(ARCH)
 
 # What must hold before a release, after `make test-all` (as root; docs/internals/extending.md). CHECKS: only these.
+# CONTINUE as above.
 release-check:
 	$(install)
 	@scripts/release-check $(CHECKS)

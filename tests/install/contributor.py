@@ -2,11 +2,13 @@
 import os
 import pathlib
 import shutil
+import signal
+import subprocess
 import sys
 import tempfile
 import unittest
 
-from rig import BUILD, ROOT, TOOL, free_address, output, run
+from rig import BUILD, ROOT, TOOL, Process, free_address, output, run, wait_for
 from rig.user_settings import REMOVED
 
 PROJECT = """project('small')
@@ -19,12 +21,23 @@ if get_option('tests')
     test('selects_nothing', find_program('python3'), args: ['-m', 'unittest', '-k', 'mistyped'])
 endif
 """
+# Each test notes its run. `hangs` waits while the file `hang` exists.
+IN_PARTS = """project('small', 'c')
+foreach name, suite : {'net_loop': 'unit', 'core_order': 'unit', 'kinds': 'cluster', 'hangs': 'long'}
+    test(name, find_program('note'), args: name, suite: suite)
+endforeach
+"""
+NOTE = """#!/bin/sh
+echo "${PWD##*/}/$1" >>../../ran
+while [ "$1" = hangs ] && [ -e ../../hang ]; do sleep 1; done
+[ ! -e ../../daemon ] || ../../daemon 2>/dev/null || true
+"""
 UNIT_TEST = f"{BUILD}/tests/unit/test_client_contract"
 
 
 def shell_of_a_user(**variables):
     return {name: value for name, value in os.environ.items()
-            if name not in (REMOVED, "FENCELOCK_CLIENT_CONFIG", "MAKEFLAGS")} | variables
+            if name not in (REMOVED, "FENCELOCK_CLIENT_CONFIG", "MAKEFLAGS", "CONTINUE")} | variables
 
 
 class SmallProject(unittest.TestCase):
@@ -78,6 +91,79 @@ class RunTests(SmallProject):
         self.tree = self.tree.rename(self.tree.with_name("moved"))
         for command, code in (("scripts/run-tests", "passes"), 1), (("make",), 2), (("make", "sim"), 2):
             self.assertIn("copied or moved", self.call(*command, code=code).stderr)
+
+
+class Committed(SmallProject):
+    def commit(self):
+        self.call("git", "init")
+        self.call("git", "add", ".")
+        self.call("git", "-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "--no-gpg-sign", "-mall")
+        self.notes = self.write("../ran", "")
+
+    def ran(self):
+        """Since the last call."""
+        found = self.notes.read_text().split()
+        self.notes.write_text("")
+        return sorted(found)
+
+    def interrupt(self, *command):
+        """Returns its output."""
+        hang = self.write("../hang", "")
+        with Process(*command, cwd=self.tree, env=shell_of_a_user(CONTINUE="1"), stdout=subprocess.PIPE,
+                     start_new_session=True) as process:
+            wait_for(lambda: "hangs" in self.notes.read_text(), "the step that hangs")
+            os.killpg(process.pid, signal.SIGINT)
+            said = process.communicate()[0]
+        self.assertNotEqual(process.returncode, 0)
+        hang.unlink()
+        return said
+
+
+class TestAll(Committed):
+    copied = *RunTests.copied, "scripts/tree-id", ".gitignore"
+    command = "scripts/run-tests", "all"
+
+    def setUp(self):
+        super().setUp()
+        self.write("meson.build", IN_PARTS)
+        self.write("meson_options.txt", "option('tests', type: 'boolean')")
+        self.write("note", NOTE).chmod(0o755)
+        self.commit()
+
+    def test_parts_and_an_interrupted_run_add_up_to_the_whole(self):
+        self.assertIn("not run (build): hangs\n", self.call(*self.command, "unit", "cluster").stdout)
+        self.assertEqual(self.ran(), ["build-asan/core_order", "build-asan/kinds", "build-asan/net_loop",
+                                      "build-tsan/net_loop", "build/core_order", "build/kinds", "build/net_loop"])
+        self.assertRegex(self.interrupt(*self.command), r"\(build\): hangs\n.*\n7 passed, 0 failed, 1 not run\n$")
+        self.assertIn("\n8 passed, 0 failed\n", self.call(*self.command, CONTINUE="1").stdout)
+        self.assertEqual(self.ran(), ["build/hangs"] * 2)
+        self.write("new.c", "")
+        self.call(*self.command, CONTINUE="1")
+        self.assertEqual(len(self.ran()), 8)
+
+    def test_a_memory_error_fails_a_test_that_ignores_its_daemon(self):
+        source = self.write("../daemon.c", "int main(int argc, char **argv) { char a[1]; return a[argc]; }")
+        self.call("clang", "-fsanitize=address", "-o", "../daemon", source)
+        self.assertIn("stack-buffer-overflow", self.call(*self.command, "kinds", code=1).stdout)
+
+
+class ReleaseCheck(Committed):
+    copied = "scripts/release-check", "scripts/tree-id", ".gitignore", "meson.build"
+
+    def test_it_continues_with_what_has_not_passed_on_this_tree(self):
+        self.write("note", NOTE).chmod(0o755)
+        self.write("scripts/try-targets", """#!/bin/sh
+            [ "$1" != --list ] || exec printf '%s\\n' passes fails hangs
+            cd build && ../note "$4" && [ "$4" != fails ]""").chmod(0o755)
+        self.commit()
+        command, every = ("scripts/release-check", "targets"), ["build/fails", "build/hangs", "build/passes"]
+        self.assertRegex(self.interrupt(*command), r"not run: committed .* containers make-hangs\nfailed: make-fails\n")
+        self.assertEqual(self.ran(), every)
+        self.call(*command, code=1, CONTINUE="1")
+        self.assertEqual(self.ran(), every[:2])
+        self.write("meson.build", "")
+        self.call(*command, code=1, CONTINUE="1")
+        self.assertEqual(self.ran(), every)
 
 
 class Format(SmallProject):
