@@ -94,8 +94,8 @@ class Crash(Case):
 
 
 class Releases(Case):
-    def test_a_gateway_of_0_5_0_repairs_the_list_after_our_crash(self):
-        self.expect_crash_to_cost_nothing(daemon_of("ee478d10"))
+    def test_a_gateway_of_the_last_release_repairs_the_list_after_our_crash(self):
+        self.expect_crash_to_cost_nothing(daemon_of(released.last()))
 
     def test_a_gateway_of_0_5_0_ignores_the_announcement(self):
         self.assertTrue(self.library_waits(daemon_of("ee478d10")))
@@ -104,9 +104,8 @@ class Releases(Case):
         build = released.build("ee478d10", "tests/fast/actor")
         self.assertTrue(self.library_waits(DAEMON, program=f"{build}/tests/fast/actor"))
 
-    def test_the_library_waits_only_beside_a_node_that_would_ignore_its_names(self):
-        self.assertFalse(self.library_waits(DAEMON, DAEMON, daemon_of("ee478d10")))
-        self.assertTrue(self.library_waits(DAEMON, DAEMON, daemon_of("c447fb11")))
+    def test_the_library_does_not_wait_beside_a_node_of_the_last_release(self):
+        self.assertFalse(self.library_waits(DAEMON, DAEMON, daemon_of(released.last())))
 
 
 if __name__ == "__main__":

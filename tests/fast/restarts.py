@@ -68,7 +68,7 @@ class RollingRestart(Holders):
 
 class Upgrade(Holders):
     def test_from_the_last_release(self):
-        self.bed.programs = dict.fromkeys(self.bed.nodes, f"{released.build(released.commits()[-1])}/bin/fencelockd")
+        self.bed.programs = dict.fromkeys(self.bed.nodes, f"{released.build(released.last())}/bin/fencelockd")
         self.enterContext(self.bed)
         checks = self.hold("old")
         for node in self.bed.nodes:
@@ -76,37 +76,14 @@ class Upgrade(Holders):
             checks += self.hold(f"after-{node}", ways=["unary"])
         self.check_after_a_key_would_expire(checks)
 
-    def test_from_0_2_0(self):
-        """A gateway of 0.2.0 deletes its keys when it stops. All other locks stay."""
-        self.bed.programs = dict.fromkeys(self.bed.nodes, f"{released.build('15dc6d8f')}/bin/fencelockd")
-        self.enterContext(self.bed)
-        checks = self.hold("old", ways=[""])
-        self.restart(1)
-        session = Session(self.bed, [2], ttl_ms=TTL_MS)  # its heartbeats go to an old gateway
-        token = self.bed.lock(1).Acquire(session_id=session.id, name="mixed", tier=FAST).fast_token
-        checks.append(lambda: self.assertEqual(self.token_of("mixed"), token))
-        self.check_after_a_key_would_expire(checks)
-        self.assertFalse(Session(self.bed, [3]).acquire("mixed", tier=FAST).granted)
-        session.ids = [2, 3]
-        for node in 2, 3:
-            self.restart(node)
-        wait_for(lambda: self.bed.lock(self.bed.leader()).GetFeatures().format_level >= 3, "the new level")
-        checks += self.hold("new")
-        self.check_after_a_key_would_expire(checks)
-        session.ids = [1, 2, 3]
-        self.restart(1)
-        self.check_after_a_key_would_expire(checks)
-        session.close()
-        wait_for(lambda: not self.token_of("mixed"), "the lock to end with its session")
-
 
 class UpgradeOfShards(Holders):
-    """From the real 0.3.0, with three Redis servers. Its gateways look for a list where the session's ID says."""
+    """From the last release, with three Redis servers."""
 
     def setUp(self):
         self.servers = [self.enterContext(Redis()) for _ in range(3)]
         self.bed = Bed(nodes=3, options=["--redis", ",".join(server.address for server in self.servers)])
-        self.old = f"{released.build('eb4e60ea')}/bin/fencelockd"
+        self.old = f"{released.build(released.last())}/bin/fencelockd"
         self.bed.programs = dict.fromkeys(self.bed.nodes, self.old)
         self.enterContext(self.bed)
 
@@ -132,7 +109,6 @@ class UpgradeOfShards(Holders):
         for node in self.bed.nodes:
             self.restart(node)
             checks += self.hold(f"after{node}")
-        wait_for(lambda: self.bed.lock(self.bed.leader()).GetFeatures().format_level >= 4, "the new level")
         for i in range(10):
             old.KeepAlive(session_id=self.new_holder(f"mixed/{i}"))
         gateway.close()
@@ -140,17 +116,6 @@ class UpgradeOfShards(Holders):
         self.assertEqual([self.has_list_beside_lock(f"new/{i}") for i in range(10)], [True] * 10)
         for check in checks:
             check()
-
-    def test_a_gateway_of_0_3_0_that_returns_refuses_the_sessions_whose_lists_it_cannot_find(self):
-        for node in self.bed.nodes:
-            self.restart(node)
-        wait_for(lambda: self.bed.lock(self.bed.leader()).GetFeatures().format_level >= 4, "the new level")
-        session = self.new_holder("L")
-        _, old = self.start_old_gateway()
-        for call in (lambda: old.KeepAlive(session_id=session),
-                     lambda: old.Acquire(session_id=session, name="M", tier=FAST)):
-            self.assertEqual(error_of(call)[:2], (grpc.StatusCode.UNAVAILABLE, "FAST_TIER_FAILED"))
-        self.bed.lock(2).KeepAlive(session_id=session)
 
 
 class Ends(Holders):

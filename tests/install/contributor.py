@@ -97,7 +97,7 @@ class Committed(SmallProject):
     def commit(self):
         self.call("git", "init")
         self.call("git", "add", ".")
-        self.call("git", "-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "--no-gpg-sign", "-mall")
+        self.call("git", "-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "--no-gpg-sign", "-mall")
         self.notes = self.write("../ran", "")
 
     def ran(self):
@@ -148,7 +148,7 @@ class TestAll(Committed):
 
 
 class ReleaseCheck(Committed):
-    copied = "scripts/release-check", "scripts/tree-id", ".gitignore", "meson.build"
+    copied = "scripts/release-check", "scripts/tree-id", ".gitignore", "meson.build", "tests/releases/commits"
 
     def test_it_continues_with_what_has_not_passed_on_this_tree(self):
         self.write("note", NOTE).chmod(0o755)
@@ -157,7 +157,8 @@ class ReleaseCheck(Committed):
             cd build && ../note "$4" && [ "$4" != fails ]""").chmod(0o755)
         self.commit()
         command, every = ("scripts/release-check", "targets"), ["build/fails", "build/hangs", "build/passes"]
-        self.assertRegex(self.interrupt(*command), r"not run: committed .* containers make-hangs\nfailed: make-fails\n")
+        self.assertRegex(self.interrupt(*command),
+                         r"not run: committed .* programs-\S+ make-hangs\nfailed: make-fails\n")
         self.assertEqual(self.ran(), every)
         self.call(*command, code=1, CONTINUE="1")
         self.assertEqual(self.ran(), every[:2])

@@ -15,10 +15,9 @@ foreach name, needs : {
     'interface_changes': [['releases'], 2, node_installed],
     'conversion_live': [['releases', 'long'], 120, []],
     'released_neighbours': [['releases', 'long'], 30, []],
-    'released_gateway': [['releases', 'long'], 120, []],
-    'rolling_upgrade': [['releases', 'long'], 200, earlier_names],
+    'rolling_upgrade': [['releases', 'long'], 120, []],
     'upgrade_kinds': [['releases', 'long'], 120, []],
-    'mixed_calls': [['releases', 'long'], 120, []],
+    'older_tools': [['releases', 'long'], 120, []],
     'mixed_disks': [['releases', 'long'], 30, diskbox],
     'mixed_lag': [['releases', 'long'], 30, slow_disk],
     'mixed_leaders': [['releases', 'long'], 30, []],
@@ -30,3 +29,6 @@ foreach name, needs : {
         depends: [fencelock_tool, fencelockd, needs[2]],
         suite: needs[0], protocol: 'exitcode', timeout: 120 + 2 * needs[1], priority: needs[1])
 endforeach
+
+# For older_programs.py, which scripts/release-check runs.
+alias_target('older-programs', fencelock_tool, fencelockd, all_clients)

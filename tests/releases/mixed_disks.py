@@ -1,8 +1,5 @@
-"""During an upgrade from 0.3.0, a voter whose disk hangs is no spare, whichever release it and the leader run."""
+"""During an upgrade, a voter whose disk hangs is no spare, whichever release it and the leader run."""
 import itertools
-import os
-import pathlib
-import time
 import unittest
 
 from releases import released
@@ -17,25 +14,17 @@ OLD, OTHER_OLD, NEW = 1, 2, 3
 class MixedDisks(unittest.TestCase):
     def hang(self, node, leader):
         self.bed = DiskBed(nodes=3, http=True)
-        self.bed.programs = dict.fromkeys([OLD, OTHER_OLD], os.path.join(released.build("eb4e60ea"), "bin/fencelockd"))
+        self.bed.programs = dict.fromkeys([OLD, OTHER_OLD], f"{released.build(released.last())}/bin/fencelockd")
         self.enterContext(self.bed)
         wait_for(lambda: all(map(self.is_ready, self.bed.nodes)), "all nodes to be ready")
         self.bed.tool("transfer-leader", "--to", str(leader))
         wait_for(lambda: self.bed.leader() == leader, "the wanted leader")
         session = Session(self.bed, ttl_ms=60000)
         self.addCleanup(session.crash)
-        wait_for(lambda: self.has_stored_the_terms(node), "a quiet vote file")
         self.bed.disks[node].ask("hang")
         self.assertTrue(session.acquire("while/it/hangs").granted)
         wait_for(lambda: self.bed.json("status", ids=[NEW])["verdict"]["voters_up"] == 2, "2 of 3 voters")
         return session
-
-    def has_stored_the_terms(self, node):
-        """After an election, 0.3.0 stores the members' terms on its event loop. A hang there silences the node."""
-        vote = pathlib.Path(self.bed.disks[node].path, "vote")
-        before = vote.read_bytes()
-        time.sleep(2)  # four rounds of gossip
-        return vote.read_bytes() == before
 
     def is_ready(self, node):
         return ask_http(self.bed.http[node], "/readyz").status == 200
@@ -51,7 +40,7 @@ class MixedDisks(unittest.TestCase):
         wait_for(lambda: metrics(self.bed.http[NEW])["fencelock_voters_spare"] == 0, "no spare voter")
 
     def test_a_new_voter_is_unready_while_the_old_ones_write(self):
-        """Only a commit proves that they write, and an idle leader of 0.3.0 creates no entry for that."""
+        """Only a commit proves that they write."""
         session = self.hang(NEW, leader=OLD)
         names = (f"name/{k}" for k in itertools.count())
         wait_for(lambda: session.acquire(next(names)).granted and not self.is_ready(NEW), "the node to be unready")

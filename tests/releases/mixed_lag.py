@@ -1,4 +1,4 @@
-"""During an upgrade from 0.4.0, a voter that cannot catch up is no spare if it or the leader is upgraded."""
+"""During an upgrade, a voter that cannot catch up is no spare, whichever release it and the leader run."""
 import os
 import unittest
 
@@ -12,7 +12,7 @@ SICK, OTHERS = 3, [1, 2]
 class MixedLag(unittest.TestCase):
     def start(self, old_nodes):
         bed = SickBed()
-        bed.programs = dict.fromkeys(old_nodes, os.path.join(released.build("c447fb11"), "bin/fencelockd"))
+        bed.programs = dict.fromkeys(old_nodes, os.path.join(released.build(released.last()), "bin/fencelockd"))
         self.enterContext(bed)
         bed.tool("transfer-leader", "--to", str(OTHERS[0]))
         wait_for(lambda: bed.leader() in OTHERS, "another leader")

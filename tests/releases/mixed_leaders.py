@@ -1,4 +1,4 @@
-"""Transfers of leadership during an upgrade from 0.5.0."""
+"""Transfers of leadership during an upgrade from the last release."""
 import unittest
 
 from releases import released
@@ -10,7 +10,7 @@ OLD, OTHER_OLD, NEW = 1, 2, 3
 class MixedLeaders(unittest.TestCase):
     def setUp(self):
         self.bed = Bed(nodes=3)
-        self.bed.programs = dict.fromkeys([OLD, OTHER_OLD], f"{released.build('ee478d10')}/bin/fencelockd")
+        self.bed.programs = dict.fromkeys([OLD, OTHER_OLD], f"{released.build(released.last())}/bin/fencelockd")
         self.enterContext(self.bed)
 
     def make_leader(self, node):

@@ -1,4 +1,4 @@
-"""The programs of a real release work with today's nodes, and today's programs with its nodes."""
+"""The programs of the last release work with today's nodes, and today's programs with its nodes."""
 import json
 import os
 import pathlib
@@ -10,8 +10,6 @@ import unittest
 
 import interface
 import released
-
-from rig import Dev
 
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
@@ -34,6 +32,8 @@ REWORDED = {
 }
 # It cancels a leader that may still be reporting its loss. Today's copy waits for that.
 RACY = {"TestLeadersFollowEachOther"}
+# Fields of the first release that 0.1.0 had dropped, and that later releases have again.
+LACKED = {"4a3fb76": {"json acquire .keeper: number", "json describe .closed_for_ms: number"}}
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", *interface.packages.TARGETS]
 
@@ -43,10 +43,7 @@ def build_with_users(commit):
     return pathlib.Path(released.build(commit, *TARGETS, java_tests)).resolve()
 
 
-class Mixed(unittest.TestCase):
-    def releases(self):
-        return [(commit, build_with_users(commit)) for commit in released.commits(since=released.BINARY_SINCE)]
-
+class Case(unittest.TestCase):
     def scratch(self):
         return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
@@ -74,41 +71,44 @@ class Mixed(unittest.TestCase):
                 subprocess.run(tests[name]["cmd"], cwd=build, env={**inherited, **tests[name]["env"], **environment},
                                check=True)
 
+    def new_nodes(self, old):
+        """The environment for run_users(). `fencelock dev` starts the daemon that lies beside it."""
+        both = self.scratch()
+        shutil.copy(old / "bin/fencelock", both)
+        shutil.copy(BUILD / "bin/fencelockd", both)
+        return {"FENCELOCK_BIN": both}
+
+    def run_users_on_new_libraries(self, old, environment):
+        """C and Java programs are not compiled again."""
+        go = self.scratch() / "go"
+        subprocess.run([old.parent / "tests/clients/go/build", BUILD / "clients/go/package", go], check=True)
+        paths = "tests/clients/python-installed", "tests/clients/node/node-installed", "clients/java/package"
+        self.run_users(old, environment | {"LD_LIBRARY_PATH": BUILD / "src/client"},
+                       [(old / "tests/clients/go-installed", go), *((old / path, BUILD / path) for path in paths)])
+
+    def check_tool(self, commit, tool, node):
+        """`tool` and `node` are build directories."""
+        fields = {fact for fact in interface.promised_by(commit) if fact.startswith("json")}
+        seen = interface.programs.tour(tool / "bin/fencelock", node / "bin/fencelockd", self.scratch())
+        self.assertEqual(fields - seen, LACKED.get(commit, set()))
+
+
+class Mixed(Case):
+    def setUp(self):
+        self.old = build_with_users(released.last())
+
     def test_the_record_is_that_of_the_real_release(self):
         self.assertEqual(interface.recorded(released.last()), interface.added_by_last_release())
 
     def test_each_tool_with_the_other_node(self):
-        for commit, old in self.releases():
-            fields = {fact for fact in interface.promised_by(commit) if fact.startswith("json")}
-            for tool, node in (old, BUILD), (BUILD, old):
-                seen = interface.programs.tour(tool / "bin/fencelock", node / "bin/fencelockd", self.scratch())
-                self.assertEqual(fields - seen, set())
-
-    def test_a_released_node_grants_nothing_without_its_option(self):
-        old = pathlib.Path(released.build("4a3fb76")).resolve()
-        env = self.enterContext(Dev(1, program=old / "bin/fencelock")).env
-        tool, file = BUILD / "bin/fencelock", self.scratch() / "lock"
-        for option in "--also=b", "--value=v", "--newest-only", "--lease=1h", "--at-least=1h":
-            done = subprocess.run([tool, "acquire", "a", "--wait=1m", option, "--hold-session", file], env=env,
-                                  capture_output=True, text=True)
-            self.assertEqual((done.returncode, "upgrade all nodes" in done.stderr), (70, True), done.stderr)
-        self.assertEqual(json.loads(subprocess.check_output([tool, "history", "a", "--json"], env=env))["holds"], [])
+        self.check_tool(released.last(), tool=self.old, node=BUILD)
+        self.check_tool(released.last(), tool=BUILD, node=self.old)
 
     def test_released_examples_and_packages_with_new_nodes(self):
-        for _, old in self.releases():
-            both = self.scratch()  # `fencelock dev` starts the daemon that lies beside it
-            shutil.copy(old / "bin/fencelock", both)
-            shutil.copy(BUILD / "bin/fencelockd", both)
-            self.run_users(old, {"FENCELOCK_BIN": both})
+        self.run_users(self.old, self.new_nodes(self.old))
 
     def test_released_programs_on_new_libraries_with_released_nodes(self):
-        """C and Java programs are not compiled again."""
-        for _, old in self.releases():
-            go = self.scratch() / "go"
-            subprocess.run([old.parent / "tests/clients/go/build", BUILD / "clients/go/package", go], check=True)
-            paths = "tests/clients/python-installed", "tests/clients/node/node-installed", "clients/java/package"
-            self.run_users(old, {"LD_LIBRARY_PATH": BUILD / "src/client"},
-                           [(old / "tests/clients/go-installed", go), *((old / path, BUILD / path) for path in paths)])
+        self.run_users_on_new_libraries(self.old, {})
 
 
 if __name__ == "__main__":

@@ -29,19 +29,11 @@ class Neighbours(Operator):
         us.start(1)
         wait_for(lambda: REPLACED in us.log(1), "the answer of eu")
 
-    def test_this_release_asks_0_2_0(self) -> None:
-        self.confirm_and_replace(asked="15dc6d8f", asking=None)
+    def test_this_release_asks_the_last_one(self) -> None:
+        self.confirm_and_replace(asked=released.last(), asking=None)
 
-    def test_0_2_0_asks_this_release(self) -> None:
-        self.confirm_and_replace(asked=None, asking="15dc6d8f")
-
-    def test_0_1_0_neither_confirms_nor_stops_a_cluster(self) -> None:
-        self.start_release("eu", "4a3fb76")
-        us = self.start("us")
-        self.create()
-        us.kill(1), us.start(1), us.leader()
-        token(us, "us/job")
-        self.assertIn("cannot tell whether", us.log(1))
+    def test_the_last_release_asks_this_one(self) -> None:
+        self.confirm_and_replace(asked=None, asking=released.last())
 
 
 if __name__ == "__main__":
