@@ -139,7 +139,7 @@ torture:
 # Also the packages beside the clients of those (ARGS="--packages java --against", ARGS=--help; ETCD: another etcd).
 compare: build
 	$(install)
-	@meson configure $(BUILD) -Dcompare=true && ninja -C $(BUILD) compare
+	@meson configure $(BUILD) -Dcompare=true -Dtests=true && ninja -C $(BUILD) compare
 	@bench/compare/run $(ARGS)
 
 clean:

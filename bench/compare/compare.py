@@ -10,7 +10,7 @@ import time
 from rig import BUILD, stolen_seconds
 from scenarios.command import prepare_process
 
-from . import packages, servers, speed, versions, zones
+from . import jobs, packages, servers, speed, versions, zones
 from .languages import LANGUAGES
 from .options import NO_MICROMAMBA, read_options
 from .report import milliseconds, progress, table
@@ -146,13 +146,15 @@ def test_packages(options):
 
 
 def paragraphs(parts):
-    tests = {"faults": test_faults, "speed": test_speed, "zones": test_zones, "packages": test_packages}
-    uses_client = list(parts) != ["packages"]
+    tests = {"faults": test_faults, "speed": test_speed, "zones": test_zones, "packages": test_packages, "jobs": jobs.measure}
+    uses_client = parts.keys() - {"packages", "jobs"}
     if uses_client and not os.path.exists(CLIENT):
         sys.exit(f"{CLIENT} is missing: run `make compare`")
     load_average, stolen_before, start = os.getloadavg()[0], stolen_seconds(), time.monotonic()
     for part, options in parts.items():
         yield from tests[part](options)
+    if list(parts) == ["jobs"]:  # nothing was timed
+        return
     if uses_client:
         yield versions.of_c_clients()
     yield f"Servers: {', '.join(sorted((kind.version() for kind in servers.STARTED), key=str.lower))}."
@@ -162,7 +164,8 @@ def paragraphs(parts):
 
 
 def main():
-    parts = read_options(__doc__, {"faults": IN_FAULTS, "speed": UNFENCED, "zones": zones.RECIPES, "packages": list(LANGUAGES)})
+    parts = read_options(__doc__, {"faults": IN_FAULTS, "speed": UNFENCED, "zones": zones.RECIPES, "packages": list(LANGUAGES),
+                                   "jobs": jobs.LOCKS})
     prepare_process()
     written = []
     for paragraph in paragraphs(parts):  # at once, so that a later failure loses nothing

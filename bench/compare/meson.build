@@ -11,4 +11,5 @@ compare_client = executable('client', 'client.c', 'redis.c', 'postgresql.c', 'et
     link_with: compare_queue,
     include_directories: [src_inc, public_inc],
     dependencies: [rpc_dep, base_dep, fencelock_dep, hiredis, dependency('libpq'), cc_zookeeper, threads])
-alias_target('compare', compare_client, bench_programs, packages)
+for_jobs = get_option('tests') ? [python_installed, frameworks_programs] : []
+alias_target('compare', compare_client, bench_programs, packages, for_jobs)

@@ -8,7 +8,7 @@ from scenarios.library import AGAINST, NO_RELEASE
 
 from .packages import TIERS
 
-SECONDS = {"faults": 0, "speed": 1.5, "zones": 1.5, "packages": 0.4}  # of each run, by part
+SECONDS = {"faults": 0, "speed": 1.5, "zones": 1.5, "packages": 0.4, "jobs": 0}  # of each run, by part
 BRIEF_S = 0.1
 NO_MICROMAMBA = ("micromamba is missing, which installs current runtimes. Put it on PATH: "
                  "https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html")
@@ -17,6 +17,7 @@ PARTS = {
     "speed": "the speed of these ways or all, from C, and the plot",
     "zones": "the speed of these services or all, as in three zones",
     "packages": "the packages for these languages or all, beside the peers' own clients",
+    "jobs": "a scheduled job under failures, with these locks or all; fails if the manual's table differs",
 }
 
 
@@ -47,8 +48,9 @@ def read_options(description: str, choices: dict[str, list[str]]) -> dict[str, a
     chosen = [part for part in PARTS if getattr(options, part) is not None] or list(PARTS)
     if "packages" not in chosen and (options.tier or options.against != NO_RELEASE):
         parser.error("--tier and --against apply only to --packages")
-    if options.packages is not None and not shutil.which("micromamba"):
-        parser.error(f"--packages: {NO_MICROMAMBA}")
+    for part in "packages", "jobs":
+        if getattr(options, part) is not None and not shutil.which("micromamba"):
+            parser.error(f"--{part}: {NO_MICROMAMBA}")
     if (etcd := os.environ.get("ETCD")) and not shutil.which(etcd):
         parser.error(f"ETCD: {etcd} is not a program")
     return {part: with_defaults(options, part) for part in chosen}

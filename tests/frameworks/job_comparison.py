@@ -1,8 +1,9 @@
 """Measures the table of scheduled jobs in docs/reference/comparison.md. Each test prints and checks one column.
 
-All columns have the guide's window and check. Runs under python/environment.py.
+All columns have the guide's window and check. `make compare ARGS=--jobs` runs it.
 """
 import contextlib
+import json
 import unittest
 
 from fence.stores import texts
@@ -97,7 +98,7 @@ class Comparison(unittest.TestCase):
         with Deployment() as job:
             job.start(command, {}, locks=locks)
             cells = {row: "{} ({})".format(*job.play(fate)) for row, fate in ROWS.items()}
-        print(column, *(f"| {row} | {cell} |" for row, cell in cells.items()), sep="\n", flush=True)
+        print(json.dumps([column, cells]), flush=True)
         self.assertEqual(cells, published(column))
 
     def test_fencelock(self):

@@ -14,9 +14,3 @@ subdir('java')
 subdir('migrations')
 subdir('node')
 subdir('python')
-
-test('job_comparison', python,
-    args: [files('python/environment.py'), '3.15', python.full_path(), files('job_comparison.py')],
-    env: cases_environment,
-    depends: [python_installed, java_package, frameworks_programs],
-    suite: ['frameworks', 'long'], timeout: 1800, priority: 650)

@@ -10,6 +10,7 @@ import tree
 
 INFO = pathlib.Path(os.environ["FENCELOCK_BUILD"], "meson-info")
 RELEASE_CHECK = "scripts/release-check"
+COMPARE = "bench/compare/jobs.py"
 HAS_TESTS = re.compile(r'^    (async )?def test_|^TEST(_WITH)?\(|^ *@Test\b|"node:test"|^func Test', re.MULTILINE)
 # The language's own runner finds these.
 DISCOVERED = re.compile(r"tests/clients/(python/test_\w+\.py|node/\w+\.test\.js|java/\w+Test\.java)"
@@ -77,7 +78,7 @@ class Selected(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.texts = {path: tree.read(path) for path in tree.tracked(".py", ".c", ".java", ".js", ".go", "/run")
-                     if path.startswith("tests/")}
+                     if path.startswith(("tests/", COMPARE))}
         cls.texts[RELEASE_CHECK] = re.sub(r"platform_test (\w+)", r"platforms/\1.py", tree.read(RELEASE_CHECK))
         tests = introspect("tests")
         cls.commands = [words for test in tests for words in commands_of(test)]
@@ -86,7 +87,7 @@ class Selected(unittest.TestCase):
                         for part in target["target_sources"] for source in part.get("sources", [])}
 
     def test_each_file_with_tests_is_run(self):
-        roots = self.compiled.union(*self.commands, [RELEASE_CHECK], filter(DISCOVERED.fullmatch, self.texts))
+        roots = self.compiled.union(*self.commands, [RELEASE_CHECK, COMPARE], filter(DISCOVERED.fullmatch, self.texts))
         self.assertEqual(unreached(self.texts, roots), [], "add these to a meson.build")
 
     def test_each_class_is_run(self):
