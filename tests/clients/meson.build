@@ -11,6 +11,7 @@ subdir('go')
 go_installed = custom_target('go-installed',
     output: 'go-installed',
     input: go_package,
+    depends: go_pure, # fills Go's cache: concurrent builds would each compile the standard library
     depfile: 'go-installed.d',
     command: [files('go/build'), '@INPUT@', '@OUTPUT@'])
 test('client_go', find_program('env'),

@@ -2,6 +2,7 @@
 fenced_go = custom_target('fenced-go',
     output: 'go-player',
     input: go_package,
+    depends: go_pure, # fills Go's cache
     depend_files: files('go/drivers.go', 'go/habits.go', 'go/player.go', 'page.py', '../../../clients/go/README.md',
         '../../../docs/reference/go.md'),
     command: [files('go/build'), '@INPUT@', '@OUTPUT@'])
