@@ -305,8 +305,9 @@ static int read_lease(struct run_options *run)
 /* The supervisor overwrites the arguments that `ps` shows. */
 static char **copy_arguments(int argc, char **argv, struct run_options *run)
 {
-    char **copy = calloc((size_t)argc + 1, sizeof *copy);
+    static char **copy; /* like the original, it lives until the process exits */
 
+    copy = calloc((size_t)argc + 1, sizeof *copy);
     for (int i = 0; copy != NULL && i < argc; i++) {
         copy[i] = strdup(argv[i]);
         if (copy[i] == NULL)
