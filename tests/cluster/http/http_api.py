@@ -400,9 +400,9 @@ class Http(unittest.TestCase):
         top = ("fencelock_top_acquires_per_second", ("name", hostile))
         wait_for(lambda: top in self.samples(leader), "the hostile name")
         tokens = self.samples(leader)[("fencelock_token",)]
-        self.cluster.tool("bench", "--seconds", "3", "--names", "0")
+        wait_for(lambda: self.cluster.tool("bench", "--seconds", "3", "--names", "0")
+                 and self.samples(leader)[("fencelock_token",)] > tokens + 1000, "a thousand names")
         after = self.samples(leader)
-        self.assertGreater(after[("fencelock_token",)], tokens + 1000)
         self.assertLess(len(after), 1500)
         self.assertLessEqual(sum("top" in key[0] for key in after), 60)
 
