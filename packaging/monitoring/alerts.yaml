@@ -216,6 +216,7 @@ groups:
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-disk-is-slow
 
       # Acquires that waited for another holder do not count. With fewer than one a second, a p99 says little.
+      # The leader is not a label, because each election would then restart the ten minutes.
       - alert: FencelockAcquiresSlow
         expr: >-
           (histogram_quantile(0.99, sum by (cluster, namespace, job, tier, le)
@@ -229,6 +230,11 @@ groups:
           summary: Acquires on the {{ $labels.tier }} tier are slow
           description: >-
             One in a hundred acquires takes longer than {{ $value | humanizeDuration }}, without waiting for another holder.
+            {{- if eq $labels.tier "strict" }}
+            {{- range printf "fencelock_node_is_leader{cluster=%q, namespace=%q, job=%q} == 1"
+            $labels.cluster $labels.namespace $labels.job | query }}
+            Check the leader, {{ .Labels.instance }}, first: every strict acquire passes through it.
+            {{- end }}{{ end }}
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#acquires-are-slow
 
       - alert: FencelockMemoryFull
@@ -303,14 +309,28 @@ groups:
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#connections-are-closed
 
       - alert: FencelockRedisDown
-        expr: min by (cluster, namespace, job, server) (fencelock_fast_server_ready) == 0
+        expr: max by (cluster, namespace, job, server) (fencelock_fast_server_ready) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: Redis server {{ $labels.server }} does not serve fast locks
-          description: Clients cannot get fast locks from this server. Strict locks are not affected.
+          description: No gateway gets fast locks from this server. Strict locks are not affected.
           verdict: REDIS_DOWN
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
+
+      - alert: FencelockGatewayWithoutRedis
+        expr: |
+          fencelock_fast_server_ready == 0
+          and on (cluster, namespace, job, server) fencelock_fast_server_ready == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot use Redis server {{ $labels.server }}'
+          description: >-
+            Other gateways can, so do not restart Redis. Clients that take fast locks through this gateway lose them, and
+            get no new ones.
+          verdict: REDIS_DOWN
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-gateway-cannot-reach-redis
 
       # Wait: a change of the servers reaches one gateway after the other.
       - alert: FencelockRedisDiffers

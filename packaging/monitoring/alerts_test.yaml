@@ -208,6 +208,41 @@ tests:
           - {labels: '{alertname="FencelockFilesNotApplied", job="files"}', value: 1}
           - {labels: '{alertname="FencelockRevocationListOld", job="old list"}', value: 1}
 
+  - name: one gateway loses Redis, and later all do; another server and another cluster stay healthy
+    interval: 1m
+    input_series:
+      - {series: 'fencelock_fast_server_ready{job="a", instance="1", server="r"}', values: '1x9 0x10'}
+      - {series: 'fencelock_fast_server_ready{job="a", instance="2", server="r"}', values: '1 0x19'}
+      - {series: 'fencelock_fast_server_ready{job="a", instance="1", server="s"}', values: '1x20'}
+      - {series: 'fencelock_fast_server_ready{job="b", instance="3", server="r"}', values: '1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="FencelockGatewayWithoutRedis", job="a", instance="2"}', value: 1}]
+      - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="FencelockRedisDown", job="a"}', value: 1}]}
+
+  - name: slow acquires name the current leader of their own cluster
+    interval: 1m
+    input_series:
+      - {series: 'fencelock_gateway_unqueued_acquire_seconds_bucket{job="a", instance="1", tier="strict", le="1"}', values: '0+100x20'}
+      - {series: 'fencelock_gateway_unqueued_acquire_seconds_bucket{job="a", instance="1", tier="strict", le="+Inf"}', values: '0+100x20'}
+      - {series: 'fencelock_gateway_unqueued_acquire_seconds_count{job="a", instance="1", tier="strict"}', values: '0+100x20'}
+      - {series: 'fencelock_node_is_leader{job="a", instance="n1"}', values: '1x15 0x4'}
+      - {series: 'fencelock_node_is_leader{job="a", instance="n2"}', values: '0x15 1x4'}
+      - {series: 'fencelock_node_is_leader{job="a", cluster="other", instance="n3"}', values: '1x20'}
+      - {series: 'fencelock_node_is_leader{job="b", instance="n4"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: FencelockAcquiresSlow
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: a, tier: strict}
+            exp_annotations:
+              summary: Acquires on the strict tier are slow
+              description: >-
+                One in a hundred acquires takes longer than 990ms, without waiting for another holder.
+                Check the leader, n2, first: every strict acquire passes through it.
+              runbook_url: file:///usr/share/doc/fencelockd/runbook.md#acquires-are-slow
+
   - name: an upgrade stops half-way; a gateway without a node may have another version
     interval: 1m
     input_series:

@@ -203,8 +203,8 @@ static void log_server(struct fl_fast_link *link, const struct fl_fast_server *s
     if (server->is_ready)
         fl_info("redis", "granting fast locks on Redis server %s again", server->name);
     else
-        fl_warn("redis", "clients cannot get fast locks from Redis server %s: %s", server->name,
-                server->why);
+        fl_warn("redis", "this gateway's clients cannot get fast locks from Redis server %s: %s",
+                server->name, server->why);
 }
 
 /* Also those whose cause has ended since the last check. */

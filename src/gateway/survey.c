@@ -37,6 +37,12 @@ void fl_survey_free(struct fl_survey *survey)
     free(survey);
 }
 
+static bool is_unreachable(enum fl_fast_cause cause)
+{
+    return cause == FL_FAST_CAUSE_NONE || cause == FL_FAST_CAUSE_UNREACHABLE ||
+           cause == FL_FAST_CAUSE_TIMEOUT;
+}
+
 static void find_redis_faults(struct fl_survey *survey, struct fl_verdict_facts *facts)
 {
     struct fl_fast_server server;
@@ -48,7 +54,8 @@ static void find_redis_faults(struct fl_survey *survey, struct fl_verdict_facts 
     for (size_t i = 0; i < n && fl_gateway_redis(survey->gateway, i, &server); i++)
         if (!server.is_ready)
             facts->redis_faults[facts->n_redis_faults++] = (struct fl_redis_fault){
-                server.name, server.cause != 0 ? server.why : "not connected"};
+                server.name, server.cause != 0 ? server.why : "not connected",
+                is_unreachable(server.cause)};
 }
 
 static void add_verdict(struct fl_survey *survey, Status *status)

@@ -33,6 +33,9 @@ struct kind {
 
 #define KEEP_OTHERS " Do not stop a healthy node."
 
+#define COMPARE_OTHERS                                                                             \
+    "Check the other nodes with --endpoints: if they have a leader, this endpoint is cut off. "
+
 static const struct kind
     no_node = {"NO_LEADER",
                "Start the nodes that are down, and check the network to their peer ports. If the "
@@ -51,10 +54,9 @@ static const struct kind
                      "`fencelock init` on empty nodes." ONE_OF_SEVERAL},
     node_empty = {"NODE_CUT_OFF", "Check that the right disk is mounted. If the data is gone, run "
                                   "`fencelock node replace` once there is a leader."},
-    no_leader =
-        {"NO_LEADER",
-         "Start the nodes that are down. If they run, check the network between their peer ports. "
-         "If most of them are gone for good, run `fencelock restore`."},
+    no_leader = {"NO_LEADER", COMPARE_OTHERS
+                 "Otherwise start the nodes that are down. If they run, check the network between "
+                 "their peer ports. If most of them are gone for good, run `fencelock restore`."},
     leader_cut_off = {"NO_LEADER", "Check the status of the other nodes with --endpoints. Check "
                                    "the network between this process and the leader's peer port."},
     no_election = {"NO_LEADER",
@@ -69,7 +71,8 @@ static const struct kind
                     "Stop all nodes of the older cluster, and empty their directories. To find "
                     "those nodes, run `fencelock status --json` with one node at a time in "
                     "--endpoints. The older cluster shows the lower value in the field `token`."},
-    node_needed = {"NODE_DOWN", "Start or restart the node."},
+    node_needed = {"NODE_DOWN",
+                   "Start or restart the node, unless it answers at its own endpoint."},
     node_cut_off = {"NODE_CUT_OFF", "Read the node's log, and check the network to its peer port."},
     node_lags = {"NODE_LAGS", "Do not stop any other node. If the lag persists, check the node's "
                               "disk, and the bandwidth from the leader to its peer port."},
@@ -104,7 +107,11 @@ static const struct kind
                    "Repair or upgrade the other clusters. If you know that this cluster was not "
                    "replaced, restart its nodes without `confirm_placement`."},
     replaced = {"REPLACED", "Give clients the endpoints of another cluster, and stop these nodes."},
-    redis_down = {"REDIS_DOWN", "Start or repair the Redis server. Strict locks are not affected."},
+    redis_down =
+        {"REDIS_DOWN",
+         "Compare another gateway with `fencelock status --endpoints`. If that gateway can use "
+         "Redis, check this gateway's network and settings, and do not restart Redis. Otherwise "
+         "start or repair the Redis server. Strict locks are not affected."},
     redis_not_shared = {"REDIS_NOT_SHARED",
                         "Set `redis` to an address that leads to the same server from every host. "
                         "If each host has a local proxy for one shared server, let the INFO "
@@ -426,6 +433,24 @@ static void review_election(struct review *r, const Node *witness)
                             witness->node_id, quorum.reachable, quorum.voters, needed));
 }
 
+/* A process that is cut off sees the same as the last survivor of a cluster. */
+static bool may_miss_majority(const struct review *r, const Node *witness)
+{
+    unsigned voters = 0, silent = 0;
+
+    if (witness == NULL)
+        return true;
+    for (size_t i = 0; i < witness->n_members; i++) {
+        bool votes = strcmp(witness->members[i]->role, "voter") == 0;
+
+        voters += votes;
+        silent += votes && find_answer(r->status, witness->members[i]) == NULL;
+    }
+    for (size_t i = 0; voters == 0 && i < r->status->n_nodes; i++) /* any of them may vote */
+        silent += !has_answered(r->status->nodes[i]);
+    return silent > voters / 2;
+}
+
 static void review_voters(struct review *r)
 {
     const Node *witness = r->leader != NULL ? r->leader : find_newest(r->status);
@@ -438,7 +463,10 @@ static void review_voters(struct review *r)
 
     verdict->voters = quorum.voters;
     verdict->voters_up = quorum.up;
-    verdict->summary = (char *)"no leader: no locks are granted";
+    verdict->summary =
+        follower != NULL || may_miss_majority(r, witness)
+            ? (char *)"this endpoint cannot reach a leader: other nodes may still grant locks"
+            : (char *)"no leader: no locks are granted";
     if (witness == NULL) {
         add_problem(r, CRITICAL, &no_node, "this gateway reaches no node");
         return;
@@ -459,8 +487,6 @@ static void review_voters(struct review *r)
                             lost, quorum.voters));
         return;
     } else if (follower != NULL) {
-        verdict->summary =
-            (char *)"this endpoint cannot reach a leader: other nodes may still grant locks";
         add_problem(r, CRITICAL, &leader_cut_off,
                     text_of(r,
                             "no leader can be reached from this endpoint, but node %" PRIu64
@@ -544,6 +570,17 @@ static void review_node(struct review *r, const Node *node)
     review_files(r, who, node->unapplied, node->n_unapplied);
     for (size_t i = 0; i < node->n_expiries; i++)
         review_expiry(r, who, node->expiries[i]);
+}
+
+/* Other gateways may use the same server without trouble. */
+static void review_redis(struct review *r, const struct fl_redis_fault *fault)
+{
+    uint64_t node_id = r->status->node_id;
+
+    add_problem(r, WARNING, &redis_down,
+                text_of(r, "this gateway%s cannot %s Redis server %s: %s",
+                        node_id != 0 ? text_of(r, " (node %" PRIu64 ")", node_id) : "",
+                        fault->is_unreachable ? "reach" : "use", fault->server, fault->why));
 }
 
 /* --- The cluster --- */
@@ -657,9 +694,7 @@ Fencelock__V1__Verdict *fl_verdict_of(struct fl_arena *arena, const Status *stat
     for (size_t i = 0; i < facts->n_expiries; i++)
         review_expiry(&r, "this gateway", facts->expiries[i]);
     for (size_t i = 0; i < facts->n_redis_faults; i++)
-        add_problem(&r, WARNING, &redis_down,
-                    text_of(&r, "Redis server %s grants no fast locks: %s",
-                            facts->redis_faults[i].server, facts->redis_faults[i].why));
+        review_redis(&r, &facts->redis_faults[i]);
     verdict->level =
         r.counts[NOTICE] < verdict->n_problems ? verdict->problems[0]->level : (char *)"ok";
     return verdict;

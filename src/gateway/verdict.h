@@ -13,6 +13,7 @@ struct fl_verdict_facts {
     bool is_unplaced; /* there is a placement table, and it lacks this cluster */
     struct fl_redis_fault {
         const char *server, *why;
+        bool is_unreachable; /* otherwise the server answers, but refuses */
     } *redis_faults;
     size_t n_redis_faults;
     Fencelock__V1__StatusResponse__Expiry **expiries; /* of a gateway without a node */

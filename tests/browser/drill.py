@@ -113,7 +113,7 @@ class Outages(Rig):
         self.open(leader, "names")
         self.sees("names", main="settler")
         self.bed.kill(second)
-        self.expect("majority-dead", 2, NO_LEADER, "sees 1 of 3 voters", (NO_LEADER, "a node is down"),
+        self.expect("majority-dead", 2, "this endpoint cannot reach a leader", "sees 1 of 3 voters", (NO_LEADER, "a node is down"),
                     age="s old: .*leader")
         self.open(leader)
         self.sees("majority-dead-overview", main=r"Grants per second\s+unknown\s+Held\s+unknown")
@@ -173,7 +173,7 @@ class Outages(Rig):
         self.sees("redis", main=f"{redis.address}\\s.*ready.*do not count locks that clients take")
         self.open(1, "names?tier=FAST")
         redis.kill()
-        self.expect("redis-gone", 1, "3 of 3 voters", f"{redis.address} grants no fast locks",
+        self.expect("redis-gone", 1, "3 of 3 voters", f"cannot reach Redis server {redis.address}",
                     (SURVIVES, "Redis is down"), age="s old")
 
     def next_table(self):

@@ -35,7 +35,7 @@ json_t *cli_verdict_json(const struct fl_cluster_status *status)
     if (status == NULL)
         return bare_verdict("critical", "no node answers");
     if (verdict == NULL && cli_leader(status) == NULL)
-        return bare_verdict("critical", "no leader: no locks are granted");
+        return bare_verdict("critical", "this endpoint cannot reach a leader");
     if (verdict == NULL)
         return bare_verdict("unknown", "health unknown: this endpoint runs an earlier release");
     problems = json_array();

@@ -45,7 +45,7 @@ class Verdicts(Case):
         self.bed.stop(3)
         self.expect(1, "2 of 3 voters: the next failure stops locks")
         self.bed.kill(2, 3)
-        self.expect(2, "no leader: no locks are granted")
+        self.expect(2, "this endpoint cannot reach a leader: other nodes may still grant locks")
         self.assertEqual(self.bed.json("status")["verdict"]["problems"][0]["kind"], "NO_LEADER")
         top = self.bed.json("top", "--iterations", "1")
         self.assertEqual((top["verdict"]["level"], top["incomplete"][0]["list"]), ("critical", "all"))

@@ -245,6 +245,7 @@ class Clients(Parted):
             told = stream.communicate(timeout=60)[0].splitlines()[-1]
             print(f"a stream through a gateway that is cut off ended after {now() - began:.1f} s: {told}")
             self.assertEqual(json.loads(told), {"code": "UNAVAILABLE", "reason": "NO_LEADER"})
+            self.assertIn("other nodes may still grant locks", self.bed.json("status", ids=[node])["verdict"]["summary"])
         finally:
             stream.kill()
             stream.communicate()

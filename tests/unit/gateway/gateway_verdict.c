@@ -289,6 +289,22 @@ TEST_WITH(a_leader_that_only_this_gateway_misses_may_still_grant, struct rig *ri
     expect_verdict(rig, "critical; no leader: no locks are granted; NO_LEADER; NODE_DOWN");
 }
 
+#define CUT_OFF "critical; this endpoint cannot reach a leader: other nodes may still grant locks; "
+
+TEST_WITH(a_silent_majority_may_still_grant, struct rig *rig)
+{
+    for (unsigned id = 1; id <= 3; id++)
+        stop_node(rig, id);
+    expect_verdict(rig, CUT_OFF "NO_LEADER; NODE_DOWN; NODE_DOWN; NODE_DOWN");
+    assert_non_null(strstr(first_step(rig), "this endpoint is cut off"));
+    rig->nodes[0]->role = "";
+    rig->nodes[3]->n_members = rig->nodes[4]->n_members = 0;
+    expect_verdict(rig, CUT_OFF "NOT_FORMED");
+    stop_node(rig, 4);
+    stop_node(rig, 5);
+    expect_verdict(rig, CUT_OFF "NO_LEADER");
+}
+
 TEST_WITH(no_restore_is_advised_while_a_majority_answers, struct rig *rig)
 {
     stop_node(rig, 1);
