@@ -14,6 +14,7 @@
 #include "base/list.h"
 #include "http/limits.h"
 #include "net/conn.h"
+#include "net/damage.h"
 #include "rpc/gzip.h"
 
 /* TCP keepalive detects a dead client, even while its request waits for a day. */
@@ -721,8 +722,8 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     struct fl_http_connection *c = ctx;
     struct fl_http_server *server = c->server;
 
-    (void)error;
-    (void)why;
+    if (error == FL_E_TLS)
+        fl_damage_log_client(fl_conn_peer(conn), why);
     connection_abandon(c);
     report_receipt(c, fl_conn_sent(conn) > c->sent_before);
     fl_timer_clear(server->loop, &c->deadline);

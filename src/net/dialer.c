@@ -58,6 +58,7 @@ static void on_open(struct fl_framed *c, void *ctx)
     struct fl_dialer *d = ctx;
     struct fl_handshake ours = {.version = FL_HANDSHAKE_VERSION};
 
+    fl_framed_set_node(c, d->config.node_id);
     fl_framed_set_limit(c, d->config.output_bytes_max);
     fl_framed_await_greeting(c, d->config.greeting_timeout_ms);
     d->awaits_greeting = true;

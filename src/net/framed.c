@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "net/damage.h"
 
 #define HEADER_BYTES        8
 #define LIMIT_BYTES_DEFAULT (8u * 1024 * 1024)
@@ -22,10 +23,25 @@ struct fl_framed {
     struct fl_buf in;       /* an incomplete frame */
     size_t limit_bytes;     /* of output */
     size_t frame_bytes_max; /* for received frames */
+    uint64_t node_id;       /* at the other end; 0: unknown */
+    bool has_valid_frame;
     bool is_closing;
 };
 
 /* --- Input --- */
+
+/* Before the first valid frame, the likely cause is a wrong port or a refused certificate. */
+static void log_damage(const struct fl_framed *c, const char *why)
+{
+    if (c->has_valid_frame)
+        fl_damage_log_peer(c->node_id, fl_conn_peer(c->conn), why);
+}
+
+static int refuse_frame(const struct fl_framed *c, const char *why)
+{
+    log_damage(c, why);
+    return FL_E_PROTOCOL;
+}
 
 /* Handles all complete frames. Returns the number of bytes used, or a negative code. */
 static long parse_frames(struct fl_framed *c, const uint8_t *data, size_t len)
@@ -39,12 +55,13 @@ static long parse_frames(struct fl_framed *c, const uint8_t *data, size_t len)
         int result;
 
         if (frame_len > c->frame_bytes_max)
-            return FL_E_PROTOCOL;
+            return refuse_frame(c, "a frame has an impossible length");
         frame = fl_reader_bytes(&r, frame_len);
         if (frame == NULL)
             break;
         if (fl_crc32c(0, frame, frame_len) != crc)
-            return FL_E_PROTOCOL;
+            return refuse_frame(c, "a frame has a wrong checksum");
+        c->has_valid_frame = true;
         at += HEADER_BYTES + frame_len;
         result = c->handler->on_frame(c, c->ctx, frame, frame_len);
         if (result < 0)
@@ -100,6 +117,8 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     struct fl_framed *c = ctx;
 
     (void)conn;
+    if (error == FL_E_TLS)
+        log_damage(c, why);
     if (c->handler->on_close != NULL)
         c->handler->on_close(c, c->ctx, error,
                              error == FL_E_PROTOCOL ? "the peer sent an invalid frame" : why);
@@ -201,6 +220,11 @@ void fl_framed_set_handler(struct fl_framed *c, const struct fl_framed_handler *
 const char *fl_framed_peer(const struct fl_framed *c)
 {
     return fl_conn_peer(c->conn);
+}
+
+void fl_framed_set_node(struct fl_framed *c, uint64_t node_id)
+{
+    c->node_id = node_id;
 }
 
 void fl_framed_set_limit(struct fl_framed *c, size_t limit_bytes)

@@ -36,6 +36,8 @@ struct fl_framed *fl_framed_accept(struct fl_conn *conn, const struct fl_framed_
 struct fl_conn *fl_framed_conn(const struct fl_framed *c);
 void fl_framed_set_handler(struct fl_framed *c, const struct fl_framed_handler *handler, void *ctx);
 const char *fl_framed_peer(const struct fl_framed *c); /* address, for logs */
+/* Names the node at the other end, for logs. */
+void fl_framed_set_node(struct fl_framed *c, uint64_t node_id);
 
 /* Copies the data, and sends it at the end of the turn. FL_E_BUSY: more than `limit_bytes` would be
  * queued. FL_E_TOO_BIG: too long for a frame. */

@@ -2,6 +2,7 @@ net_lib = static_library('fencelock-net', files(
     'address.c',
     'budget.c',
     'conn.c',
+    'damage.c',
     'dialer.c',
     'framed.c',
     'handshake.c',

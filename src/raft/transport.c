@@ -521,6 +521,7 @@ static int greet_inbound(struct inbound *inbound, const uint8_t *data, size_t le
         return FL_OK;
     }
     fl_framed_accept_greeting(c);
+    fl_framed_set_node(c, fl_server_node(theirs.from));
     if (theirs.role == FL_SPEAKS_RAFT) {
         inbound->from = theirs.from;
         inbound->start = fl_starts_last(&theirs.starts);

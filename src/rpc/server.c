@@ -7,6 +7,8 @@
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/list.h"
+#include "base/log.h"
+#include "net/damage.h"
 #include "rpc/burst.h"
 #include "rpc/frame.h"
 #include "rpc/gzip.h"
@@ -879,11 +881,25 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t stream
     return 0;
 }
 
+/* HTTP/2 has no checksum, so without TLS, damage shows only as one of these errors. */
+static void log_invalid_frame(const struct fl_rpc_connection *c, uint32_t error_code)
+{
+    char why[64];
+
+    if (error_code != NGHTTP2_PROTOCOL_ERROR && error_code != NGHTTP2_FRAME_SIZE_ERROR &&
+        error_code != NGHTTP2_COMPRESSION_ERROR && error_code != NGHTTP2_FLOW_CONTROL_ERROR)
+        return;
+    snprintf(why, sizeof why, "invalid HTTP/2 frame: %s", nghttp2_http2_strerror(error_code));
+    fl_damage_log_client(fl_conn_peer(c->conn), why);
+}
+
 static int on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, void *user_data)
 {
     struct fl_rpc_connection *c = user_data;
     struct fl_rpc_call *call;
 
+    if (frame->hd.type == NGHTTP2_GOAWAY)
+        log_invalid_frame(c, frame->goaway.error_code);
     if (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA)
         return 0;
     /* Clients respond to our output with pings and window updates. */
@@ -1098,8 +1114,9 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
     struct fl_rpc_call *answered;
     struct fl_list *link;
 
-    (void)error;
-    (void)why;
+    if (error == FL_E_TLS)
+        fl_damage_log_client(fl_conn_peer(conn), why);
+    fl_debug("rpc", "the connection from %s ended: %s", fl_conn_peer(conn), why);
     fl_timer_clear(s->loop, &c->alive);
     while ((answered = first_answered(c)) != NULL)
         finish_answered(answered, fl_conn_sent(conn) <= answered->sent_before ? FL_RPC_GONE_LOST
@@ -1144,6 +1161,7 @@ static void on_accept(struct fl_conn *conn, void *ctx)
         fl_conn_close(conn, FL_E_NOMEM, fl_error_text(FL_E_NOMEM));
         return;
     }
+    fl_debug("rpc", "accepted a connection from %s", fl_conn_peer(conn));
     c->server = s;
     c->conn = conn;
     c->alive = FL_TIMER_INIT(on_alive_timer);
