@@ -1,5 +1,6 @@
 #include "base/log.h"
 
+#include <ctype.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -7,9 +8,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/str.h"
 
 #define LINE_MAX_BYTES 2048
+#define ID_BYTES       34
 
 static const char *const level_names[] = {"debug", "info", "warn", "error", "none"};
 static atomic_int level_now = FL_LOG_INFO;
@@ -19,6 +22,11 @@ static char process_name[32];
 void fl_log_set_level(enum fl_log_level level)
 {
     atomic_store(&level_now, (int)level);
+}
+
+bool fl_log_is_enabled(enum fl_log_level level)
+{
+    return (int)level >= atomic_load_explicit(&level_now, memory_order_relaxed);
 }
 
 void fl_log_set_name(const char *name)
@@ -38,6 +46,17 @@ int fl_log_level_parse(const char *text)
 void fl_log_set_json(bool is_json)
 {
     atomic_store(&writes_json, is_json);
+}
+
+void fl_log_hide_secrets(char *text)
+{
+    fl_hide_credentials(text);
+    for (char *id = text; (id = strstr(id, "s_")) != NULL; id += 2) {
+        bool ends_word = id != text && isalnum((uint8_t)id[-1]); /* as in the name users_HASH */
+
+        if (!ends_word && 2 + strspn(id + 2, "0123456789abcdef") == ID_BYTES)
+            memset(id + FL_LOG_ID_BYTES, '*', ID_BYTES - FL_LOG_ID_BYTES);
+    }
 }
 
 /* A line under construction; text beyond its size is cut. */
@@ -77,11 +96,12 @@ void fl_log_write(enum fl_log_level level, const char *area, const char *format,
     char time_text[32], text[LINE_MAX_BYTES - 256], message[sizeof text];
     va_list args;
 
-    if ((int)level < atomic_load_explicit(&level_now, memory_order_relaxed))
+    if (!fl_log_is_enabled(level))
         return;
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
+    fl_log_hide_secrets(text);
     fl_str_escape(fl_str_from(text), message, sizeof message); /* may contain untrusted text */
     fl_wall_text(time_text);
     if (atomic_load_explicit(&writes_json, memory_order_relaxed)) {

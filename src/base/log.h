@@ -11,6 +11,7 @@ enum fl_log_level { FL_LOG_DEBUG, FL_LOG_INFO, FL_LOG_WARN, FL_LOG_ERROR, FL_LOG
 
 /* Info by default. */
 void fl_log_set_level(enum fl_log_level level);
+bool fl_log_is_enabled(enum fl_log_level level);
 /* One JSON object per line: {"time": ..., "level": ..., "process": ..., "area": ..., "message":
  * ...}. Off by default. */
 void fl_log_set_json(bool is_json);
@@ -18,6 +19,13 @@ void fl_log_set_json(bool is_json);
 void fl_log_set_name(const char *name);
 /* The level with that name ("debug", "info", "warn", "error", "none"), or -1. */
 int fl_log_level_parse(const char *text);
+
+/* Anyone who has the ID of a session or lease can release its locks. So logs show only this much of
+ * an ID: "s_" and 8 of its 32 digits. */
+#define FL_LOG_ID_BYTES 10
+/* Overwrites credentials and the rest of such IDs with stars: an operator's reason or an error from
+ * Redis may quote one. fl_log_write() does this to every line. */
+void fl_log_hide_secrets(char *text);
 
 void fl_log_write(enum fl_log_level level, const char *area, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

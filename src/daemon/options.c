@@ -533,10 +533,12 @@ static const struct row rows[] = {
      "number applies"},
     {"audit-log", set_path, AT(audit_log), 0, 0, PATH, "FILE", "log", A_PATH ", log or none",
      "file in which to record admin operations and refused requests. Use \"log\" for the normal "
-     "log, or \"none\" to turn this off"},
+     "log (at level info), or \"none\" to turn this off"},
     {"log-level", set_log_level, 0, 0, 0, KEYWORD | RELOADS, "LEVEL", "info",
      "debug, info, warn, error or none",
-     "lowest level that is logged: debug, info, warn, error or none"},
+     "lowest level that is logged: debug, info, warn, error or none. debug adds connections, "
+     "failed "
+     "requests and, on the leader, every session and strict lock"},
     {"log-format", set_log_format, 0, 0, 0, KEYWORD | RELOADS, "FORMAT", "text", "text or json",
      "text, or json for one JSON object per line"},
     /* Names of earlier releases. */

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/endpoint.h"
 #include "base/error.h"
+#include "base/log.h"
 #include "daemon/option_row.h"
 #include "net/address.h"
 #include "protocol/message.h"
@@ -90,6 +91,15 @@ static int check_tls(struct fl_options *o, char *why)
         fl_warnings_add(&o->warnings,
                         "--tls-client-ca has no effect, because --tls-client-certs is no");
     return FL_OK;
+}
+
+static void check_audit_log(struct fl_options *o)
+{
+    bool is_expected = o->rules != NULL || o->origins[index_of("audit-log")] != NULL;
+
+    if (is_expected && strcmp(o->audit_log, "log") == 0 && o->log_level > FL_LOG_INFO)
+        fl_warnings_add(&o->warnings, "this --log-level hides the audit log, whose lines have the "
+                                      "level info: set --audit-log to a file, or to none");
 }
 
 static int check_listeners(const struct fl_options *o, char *why)
@@ -185,5 +195,6 @@ int fl_options_check(struct fl_options *o, char *why)
     if (o->check_config && o->node_id != 0 && fl_options_peer(o, o->node_id) == NULL)
         fl_warnings_add(&o->warnings,
                         "this node cannot start until --peer also lists its own ID and address");
+    check_audit_log(o);
     return check_redis(o, why);
 }

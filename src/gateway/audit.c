@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/log.h"
 
 #define VALUE_BYTES 1024
 
@@ -13,6 +14,7 @@ static void put_text(struct fl_buf *line, const char *key, struct fl_str value)
     char text[VALUE_BYTES];
 
     fl_str_escape(value, text, sizeof text);
+    fl_log_hide_secrets(text);
     fl_buf_printf(line, " %s=\"", key);
     for (const char *c = text; *c != '\0'; c++) {
         if (*c == '"' || *c == '\\')
@@ -37,6 +39,15 @@ static void end(const struct fl_audit *audit, struct fl_buf *line)
 
 /* --- Admin operations --- */
 
+/* An order that has failed leaves its session or lease alive. */
+static void put_id(struct fl_buf *line, const char *key, const char *id)
+{
+    char shown[FL_LOG_ID_BYTES + sizeof "..."];
+
+    snprintf(shown, sizeof shown, "%.*s...", FL_LOG_ID_BYTES, id);
+    put_text(line, key, fl_str_from(shown));
+}
+
 /* Omits fields with default values. Writes "session_id" as "session". */
 static void put_field(struct fl_buf *line, const ProtobufCMessage *message,
                       const ProtobufCFieldDescriptor *field)
@@ -48,7 +59,9 @@ static void put_field(struct fl_buf *line, const ProtobufCMessage *message,
     if (len > 3 && strcmp(field->name + len - 3, "_id") == 0)
         len -= 3;
     snprintf(key, sizeof key, "%.*s", (int)len, field->name);
-    if (field->type == PROTOBUF_C_TYPE_STRING && **(char *const *)value != '\0')
+    if (strcmp(field->name, "session_id") == 0)
+        put_id(line, key, *(char *const *)value);
+    else if (field->type == PROTOBUF_C_TYPE_STRING && **(char *const *)value != '\0')
         put_text(line, key, fl_str_from(*(char *const *)value));
     else if (field->type == PROTOBUF_C_TYPE_UINT64 && *(const uint64_t *)value != 0)
         fl_buf_printf(line, " %s=%llu", key, *(const unsigned long long *)value);
@@ -117,6 +130,8 @@ void fl_audit_refusal(struct fl_audit *audit, uint64_t now_ms, const struct fl_c
 {
     struct fl_buf line = FL_BUF_INIT;
 
+    if (caller->peer != NULL && fl_log_is_enabled(FL_LOG_DEBUG))
+        fl_debug("gateway", "a request from %s failed: %s", caller->peer, error->message);
     /* Without an address, the refused credential is already logged. */
     if (caller->peer == NULL || !fl_audit_is_refusal(error) || !may_log_refusal(audit, now_ms))
         return;

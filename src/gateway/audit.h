@@ -30,7 +30,7 @@ void fl_audit_order(const struct fl_audit *audit, const char *begun,
 void fl_audit_refused_order(struct fl_audit *audit, uint64_t now_ms, const char *begun,
                             const struct fl_rpc_status *error);
 bool fl_audit_is_refusal(const struct fl_rpc_status *error);
-/* Ignores errors that are not refused access. */
+/* Errors other than refused access go only to the debug log. */
 void fl_audit_refusal(struct fl_audit *audit, uint64_t now_ms, const struct fl_caller *caller,
                       const char *what, const struct fl_rpc_status *error);
 /* Logs how many refusals of the last second were not logged. */

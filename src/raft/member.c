@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "identity/lineage.h"
 #include "protocol/wire.h"
+#include "raft/effect_log.h"
 #include "raft/member_state.h"
 #include "raft/message.h"
 #include "raft/stored_state.h"
@@ -212,6 +213,8 @@ static void node_observe(void *ctx, const struct fl_effect *effect)
     struct fl_member *m = ctx;
 
     fl_meter_effect(m->meter, effect, m->is_ours);
+    if (m->is_ours && fl_log_is_enabled(FL_LOG_DEBUG))
+        fl_effect_log(effect);
     if (m->is_ours && effect->type == FL_EFF_HOLD_END && effect->cause == FL_CAUSE_EXPIRED &&
         !effect->is_lease)
         tell_lost_lock(m, effect);

@@ -8,6 +8,7 @@ engine_sources = files(
 )
 # What joins them, without I/O of its own; the simulator drives it too.
 member_sources = files(
+    'effect_log.c',
     'fitness.c',
     'formation.c',
     'gossip.c',

@@ -113,8 +113,8 @@ class Outages(Rig):
         self.open(leader, "names")
         self.sees("names", main="settler")
         self.bed.kill(second)
-        self.expect("majority-dead", 2, "this endpoint cannot reach a leader", "sees 1 of 3 voters", (NO_LEADER, "a node is down"),
-                    age="s old: .*leader")
+        self.expect("majority-dead", 2, "this endpoint cannot reach a leader", "sees 1 of 3 voters",
+                    (NO_LEADER, "a node is down"), age="s old: .*leader")
         self.open(leader)
         self.sees("majority-dead-overview", main=r"Grants per second\s+unknown\s+Held\s+unknown")
         self.bed.kill(leader)

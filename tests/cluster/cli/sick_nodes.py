@@ -60,7 +60,8 @@ class Damage(Case):
         bed = self.enterContext(Bed(1, options=SMALL, certs=Certs(self.dir)))
         link = self.enterContext(Link(bed.endpoints()))
         link.damages = True
-        self.enterContext(bed.start_tool("bench", "--endpoints", link.endpoint, "--clients=1", stdout=subprocess.DEVNULL))
+        self.enterContext(bed.start_tool("bench", "--endpoints", link.endpoint, "--clients=1",
+                                         stdout=subprocess.DEVNULL))
         bed.nodes[1].process.await_log("damaged data on the connection with the client at")
 
     def test_many_invalid_frames_give_few_lines(self):

@@ -1,0 +1,85 @@
+"""The effects of the options that no test of their own subject sets on a running process."""
+import pathlib
+import tempfile
+import time
+import unittest
+
+from rig import Bed, Certs, Redis, Sentinel, tool, wait_for
+from rig.calls import error_of
+
+
+class Options(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def node(self, *options, **more):
+        return self.enterContext(Bed(1, options=["--disk-reserve=4MiB", "--bootstrap-wait=0", *options], **more))
+
+    def take_fast_lock(self, bed):
+        lock = bed.lock(1)
+        session = lock.create_session(600000)
+        wait_for(lambda: error_of(lambda: lock.Acquire(session_id=session, name="L", tier="FAST"))[0].name == "OK",
+                 "a fast lock")
+
+    def test_quotas_of_sessions_and_waiters(self):
+        for option in "--client-waits=1", "--name-waits=1", "--prefix-waits=L=1":
+            with self.subTest(option):
+                lock = self.node("--client-sessions=3", option).lock(1)
+                holder, first, second = (lock.create_session(600000) for _ in range(3))
+                self.assertEqual(error_of(lock.create_session)[1], "OVER_QUOTA")
+                lock.Acquire(session_id=holder, name="L")
+                self.addCleanup(lock.future("Acquire", 600, session_id=first, name="L", wait_ms=500000).cancel)
+                wait_for(lambda: lock.Describe(name="L").waiter_count, "the waiter")
+                self.assertEqual(error_of(lambda: lock.Acquire(session_id=second, name="L", wait_ms=1000))[1],
+                                 "OVER_QUOTA")
+
+    def test_both_names_of_the_limit_on_queries(self):
+        for option in "--client-queries=1", "--peer-questions=1":
+            lock = self.node(option).lock(1)
+            wait_for(lambda: error_of(lambda: lock.Describe(name="L"))[1] == "RATE_LIMITED", option)
+
+    def test_the_commit_interval_gathers_requests(self):
+        bed = self.node("--commit-interval=100ms")
+        began = time.monotonic()
+        bed.tool("bench", "--clients=16", "--seconds=2")
+        # A busy machine only writes less. Without the option, there are hundreds of entries a second.
+        self.assertLess(bed.statuses(1)[1]["applied_index"], 50 + 20 * (time.monotonic() - began))
+
+    def test_database_and_prefix_hold_all_keys(self):
+        redis = self.enterContext(Redis())
+        self.take_fast_lock(self.node("--redis", redis.address, "--redis-database=3", "--redis-prefix=ours:"))
+        self.assertEqual(redis("KEYS", "*"), [])
+        redis("SELECT", 3)
+        self.assertEqual({key[:5] for key in redis("KEYS", "*")}, {"ours:"})
+
+    def test_eviction_needs_consent(self):
+        redis = self.enterContext(Redis(maxmemory="50mb", maxmemory_policy="allkeys-lru"))
+        refusing = self.node("--redis", redis.address, "--redis-allow-eviction=no")
+        wait_for(lambda: "cannot use Redis server" in refusing.tool("status").stdout, "the refusal")
+        self.take_fast_lock(self.node("--redis", redis.address, "--redis-allow-eviction=yes"))
+
+    def test_the_password_file_of_the_sentinels(self):
+        sentinel = self.enterContext(Sentinel(self.enterContext(Redis())))
+        sentinel("ACL", "SETUSER", "default", "resetpass", ">right-sesame")
+        password = self.dir / "password"
+        password.write_text("wrong-sesame\n")
+        bed = self.node("--redis=shard", "--redis-sentinels", sentinel.address, "--log-level=debug",
+                        "--redis-sentinel-password-file", password)
+        bed.nodes[1].process.await_log("password for Sentinel")
+        password.write_text("right-sesame\n")
+        self.take_fast_lock(bed)
+        self.assertNotIn("sesame", bed.log(1))
+
+    def test_only_listed_gateways_are_accepted(self):
+        certs = Certs(str(self.dir))
+        bed = self.node("--gateway-names=first,second", certs=certs)
+
+        def gateway(name):
+            cert, key = certs.make(name, hosts=["127.0.0.1"])
+            return self.enterContext(bed.gateway("--tls-cert", cert, "--tls-key", key, "--tls-ca", certs.ca))
+        tool("run", "L", "--endpoints", gateway("second").grpc, "--wait=1m", "--", "true", env=bed.environment())
+        gateway("third").await_log("not using node 1")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
