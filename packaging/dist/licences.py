@@ -6,15 +6,14 @@ from targets import HERE, INSIDE_LIBRARY, INSIDE_PROGRAMS
 
 COMMON = Path("/usr/share/common-licenses")
 INTRODUCTION = """The native files of this package contain the following. The Apache License 2.0 is in the file LICENSE.
-The names and versions are those of Debian's packages, which have the sources.
+The names and versions are those of Debian's packages, which have the sources (llhttp is within nghttp2).
 """
 
 
 def notices(sources: Path, zig: Path, has_programs: bool) -> Iterator[tuple[str, Path]]:
     for name in INSIDE_PROGRAMS if has_programs else INSIDE_LIBRARY:
         tree = (sources / name).resolve()
-        folder = "debian" if (tree / "debian").exists() else f"usr/share/doc/{name}"
-        yield tree.name.replace("_", " "), tree / folder / "copyright"
+        yield tree.name.replace("_", " "), tree / ("LICENSE-MIT" if name == "llhttp" else "debian/copyright")
     yield "the compiler runtime of Zig", HERE / "LICENSE.zig"
     yield "only on Windows: the start-up code and runtime of mingw-w64", zig / "lib/zig/libc/mingw/COPYING"
     if has_programs:

@@ -20,7 +20,6 @@ PARTS = {
     "jansson": ("Jansson", "MIT"),
     "libuv1": ("libuv", "MIT AND BSD-2-Clause AND ISC"),
     "nghttp2": ("libnghttp2", "MIT"),
-    "node-llhttp": ("the C sources of llhttp", "MIT"),
     "openssl": ("libssl and libcrypto", "Apache-2.0"),
     "protobuf-c": ("libprotobuf-c", "BSD-2-Clause"),
     "raft": ("libraft, without its I/O", "LGPL-3.0-only WITH LGPL-3.0-linking-exception"),
@@ -50,8 +49,9 @@ def library(name: str, version: str, description: str, licence: str, debian: str
 def debian_library(sources: Path, name: str) -> Component:
     """With Debian's version and release: a scanner needs both to know the security fixes."""
     tree = (sources / name).resolve()
-    changelog = tree / "debian/changelog"  # the name of the tree lacks the epoch
-    version = find(r"\((.*?)\)", changelog) if changelog.exists() else tree.name.partition("_")[2]
+    if name == "llhttp":  # not a package of Debian
+        return library(name, tree.name.partition("_")[2], "llhttp, from the source of nghttp2", "MIT")
+    version = find(r"\((.*?)\)", tree / "debian/changelog")  # the name of the tree lacks the epoch
     release = (sources / f"{name}.release").read_text().strip()
     return library(name, version, *PARTS[name], debian=DEBIAN_VERSIONS[release])
 

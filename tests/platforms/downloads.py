@@ -62,7 +62,7 @@ TRACES = {
     "jansson": b"string or '}' expected",
     "raft": b"server is not the leader",
     "zlib": b"incorrect header check",
-    "node-llhttp": b"Invalid method encountered",
+    "llhttp": b"Invalid method encountered",
     "musl": b"No error information",
 }
 
@@ -132,8 +132,8 @@ class Contents(Download):
         for name in self.archives():
             parts = {part["name"]: part for part in json.loads((DIST / f"{name}.cdx.json").read_text())["components"]}
             self.assertEqual((parts["debian"]["type"], parts["debian"]["version"]), ("operating-system", "13"), name)
-            for key in parts.keys() - {"debian", "zig", "musl", "mingw-w64"}:
-                release = 12 if key in ("protobuf-c", "node-llhttp") else 13
+            for key in parts.keys() - {"debian", "zig", "musl", "mingw-w64", "llhttp"}:
+                release = 12 if key == "protobuf-c" else 13
                 self.assertRegex(parts[key]["purl"], rf"^pkg:deb/debian/{key}@.*\?distro=debian-{release}$")
 
     def test_each_archive_has_all_licences(self):

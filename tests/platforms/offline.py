@@ -7,9 +7,7 @@ from pathlib import Path
 
 from machine import TOP, output
 
-# Debian's folders, and their names in the upstream archive.
-LAYOUTS = {"raft": {"raft": ""},
-           "llhttp": {"node-llhttp/usr/share/llhttp": "src", "node-llhttp/usr/share/include/llhttp": "include"}}
+SUBPROJECTS = "raft", "llhttp"
 
 
 @functools.cache
@@ -22,14 +20,13 @@ def clone(tree, accepts_archives=True):
     # Not shallow: pip's partial clone of a shallow repository makes git 2.39 start itself without end.
     output("git", "clone", "--quiet", "--no-hardlinks", TOP, tree)
     (tree / "subprojects/packagecache").mkdir()
-    for name, folders in LAYOUTS.items():
+    for name in SUBPROJECTS:
         file, parser = tree / f"subprojects/{name}.wrap", configparser.ConfigParser()
         parser.read(file)
         wrap = parser["wrap-file"]
         archive = tree / "subprojects/packagecache" / wrap["source_filename"]
         with tarfile.open(archive, "w:gz", dereference=True) as tar:
-            for debian, upstream in folders.items():
-                tar.add(debian_sources() / debian, Path(wrap["directory"], upstream))
+            tar.add(debian_sources() / name, wrap["directory"])
         if accepts_archives:
             checksum = hashlib.sha256(archive.read_bytes()).hexdigest()
             file.write_text(file.read_text().replace(wrap["source_hash"], checksum))

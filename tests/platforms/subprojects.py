@@ -36,7 +36,7 @@ class Subprojects(Case):
 
     def test_an_archive_with_another_checksum_is_refused(self):
         tree = offline.clone(self.directory(), accepts_archives=False)
-        for name in offline.LAYOUTS:
+        for name in offline.SUBPROJECTS:
             done = run("meson", "setup", "-Dtests=false", f"--force-fallback-for={name}", self.directory(), tree,
                        code=1)
             self.assertIn("Incorrect hash", done.stdout)
