@@ -28,6 +28,7 @@ fencelock_bundle = custom_target('libfencelock-bundle',
 licences = [files('../LICENSE'), custom_target('licences',
     output: 'LICENSE.third-party',
     command: [files('native/licences'), bundled_libraries],
+    depends: fencelock_bundle, # each link may take other versions
     capture: true)]
 packages = []
 subdir('python')

@@ -1,6 +1,7 @@
 """What the packages of clients/ say about themselves."""
 import json
 import platform
+import re
 import shutil
 import unittest
 
@@ -24,6 +25,14 @@ class PackageContents(Case):
             self.assertEqual(texts["LICENSE"], (TOP / "LICENSE").read_text())
             self.assertEqual([holder for holder in HOLDERS if holder not in texts["LICENSE.third-party"]], [])
             self.assertNotIn("was not installed", texts["LICENSE.third-party"])
+
+    def test_the_licences_name_the_versions_that_are_inside(self):
+        package = self.unpacked("clients/node/package/*.tgz", "gztar")
+        [notices], [library] = package.rglob("LICENSE.third-party"), package.rglob("libfencelock.so")
+        versions = dict(re.findall(r"^======== (\S+) (\S+)", notices.read_text(), re.M))
+        for name, version in versions.items():
+            self.assertRegex(version, r"^\d+\.\d+", name)
+        self.assertTrue(f"{versions['OpenSSL']}\0".encode() in library.read_bytes())
 
     def test_a_git_url_gives_the_same_npm_package(self):
         own = json.loads((TOP / "clients/node/package.json").read_text())
