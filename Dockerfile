@@ -4,7 +4,8 @@ ARG BASE=debian:13-slim
 FROM $BASE AS build
 WORKDIR /fencelock
 COPY scripts/install-deps scripts/check-deps scripts/debian-mirror scripts/
-RUN scripts/install-deps
+RUN apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends ca-certificates && \
+    scripts/install-deps
 COPY . .
 RUN meson setup /build -Dtests=false -Ddebug=false && ninja -C /build bin/fencelockd bin/fencelock
 # The mount point of the data belongs to the default user and group 0, so that other users of this group can write, too.
@@ -14,9 +15,12 @@ RUN install -s -D -t /image/usr/bin /build/bin/fencelockd /build/bin/fencelock &
     install -D -m 644 LICENSE /image/usr/share/doc/fencelock/LICENSE && \
     install -d /image/etc /image/var/lib && echo 'hosts: files dns' >/image/etc/nsswitch.conf && \
     install -d -m 770 /volumes/fencelock
-# The licences of the libraries, and their versions for vulnerability scanners.
+# The licences of the libraries, and their versions for vulnerability scanners. Debian's notices refer to the texts in
+# common-licenses. libraft is linked statically, and on Debian 12 so is llhttp.
 RUN install -D -m 644 -t /image/etc /etc/os-release && install -d /image/var/lib/dpkg/status.d && \
-    { ldd /image/usr/bin/* | sed -n 's|.* => .*/\([^ ]*\) .*|*/\1|p'; echo '*/libraft.a'; } | xargs dpkg -S | \
+    cp -a /usr/share/common-licenses /image/usr/share && \
+    { ldd /image/usr/bin/* | sed -n 's|.* => .*/\([^ ]*\) .*|*/\1|p'; echo '*/libraft.a' /usr/share/ca-certificates; \
+      find /usr/share -path /usr/share/llhttp/llhttp.c; } | xargs dpkg -S | \
     cut -d : -f 1 | sort -u | \
     while read -r package; do \
         install -D -m 644 -t "/image/usr/share/doc/$package" "/usr/share/doc/$package/copyright" && \
