@@ -29,6 +29,18 @@ jobs:
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: make test
 
+  # `docker compose up --wait` on the official base image, a lock, and a reload.
+  compose:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: docker compose up --wait
+      - run: docker compose exec -T fencelock fencelock run first --timeout 60s -- fencelock describe first
+      - run: sudo scripts/try-reload docker "$(docker compose images --quiet)"
+
   # The servers run only on Linux.
   macos-library:
     runs-on: macos-15
