@@ -573,6 +573,9 @@ static const char *why_not_ready(const struct fl_site *site, const struct fl_fig
     if (site->take_figures != NULL && (figures == NULL || !figures->has_caught_up))
         return "this node has not caught up with the leader yet: if this lasts, check that it is "
                "still a member (fencelock node ls), and that the leader reaches its peer port\n";
+    if (figures != NULL && figures->awaits_voters)
+        return "this node has just started, and is not yet connected with every other voter: a DNS "
+               "cache may still have an old address\n";
     /* Without a majority that writes, clients need each node for heartbeats and releases. */
     if (figures != NULL && figures->only_others_write)
         return figures->is_disk_full ? "the disk of this node is full\n"

@@ -28,6 +28,7 @@ struct fl_figures {
     /* Since it started, needed a snapshot or was cut off from the leader, it was once up to date.
      * Later it may be behind under load. */
     bool has_caught_up;
+    bool awaits_voters; /* it has just started, and is not connected with all ready voters */
     uint64_t placement_version; /* 0: no placement table */
     bool is_placement_moving;
     uint64_t leaderships;                            /* how often it became leader */

@@ -10,10 +10,11 @@
 /* A member that was silent for this time is considered unreachable. */
 #define NEWS_MAX_MS 3000
 /* The first byte; differs from all versions of raft/message.h. */
-#define GOSSIP_BYTE 'G'
-#define FULL_FLAG   1u
-#define HANGS_FLAG  2u
-#define MEMORY_FLAG 4u
+#define GOSSIP_BYTE  'G'
+#define FULL_FLAG    1u
+#define HANGS_FLAG   2u
+#define MEMORY_FLAG  4u
+#define UNREADY_FLAG 8u
 
 /* Removes servers first that acknowledged nothing: their directories cannot be older copies. */
 static bool is_forgotten_before(const struct fl_gossip_news *a, const struct fl_gossip_news *b)
@@ -68,6 +69,13 @@ static void put_zones(const struct fl_gossip *gossip, const struct fl_member_inf
     }
 }
 
+static void put_ready(const struct fl_gossip_ready *ready, struct fl_buf *buf)
+{
+    fl_buf_put_u8(buf, (uint8_t)ready->n);
+    for (unsigned i = 0; i < ready->n; i++)
+        fl_buf_put_u64(buf, ready->voters[i]);
+}
+
 void fl_gossip_encode(const struct fl_gossip *gossip, const struct fl_member_info *members,
                       unsigned n, struct fl_buf *buf)
 {
@@ -77,7 +85,8 @@ void fl_gossip_encode(const struct fl_gossip *gossip, const struct fl_member_inf
     fl_buf_put_u8(buf, GOSSIP_BYTE);
     fl_buf_put_u16(buf, fl_format_level);
     fl_buf_put_u8(buf, (uint8_t)((ours->is_full ? FULL_FLAG : 0) | (ours->hangs ? HANGS_FLAG : 0) |
-                                 (ours->lacks_memory ? MEMORY_FLAG : 0)));
+                                 (ours->lacks_memory ? MEMORY_FLAG : 0) |
+                                 (ours->is_unready ? UNREADY_FLAG : 0)));
     fl_buf_put_u64(buf, ours->disk.term);
     fl_buf_put_u64(buf, ours->disk.committed);
     for (size_t i = FL_ARRAY_LEN(ours->states); i-- > 0;) { /* oldest first */
@@ -85,6 +94,9 @@ void fl_gossip_encode(const struct fl_gossip *gossip, const struct fl_member_inf
         fl_buf_put_u64(buf, ours->states[i].digest);
     }
     put_zones(gossip, members, n, buf);
+    put_ready(gossip->ready.leader == ours->disk.server ? &gossip->ready
+                                                        : &(struct fl_gossip_ready){0},
+              buf);
     fl_buf_put_u32(buf, fl_crc32c(0, buf->data + from, buf->len - from));
 }
 
@@ -125,6 +137,23 @@ static bool read_zones(struct fl_gossip *gossip, struct fl_reader *r)
     return true;
 }
 
+/* False: invalid. Releases up to 0.6.0 send no list, and followers an empty one. */
+static bool read_ready(struct fl_gossip *gossip, uint64_t from, struct fl_reader *r)
+{
+    struct fl_gossip_ready ready = {.leader = from};
+
+    ready.n = fl_reader_left(r) != 0 ? fl_reader_u8(r) : 0;
+    if (ready.n > FL_ARRAY_LEN(ready.voters))
+        return false;
+    for (unsigned i = 0; i < ready.n; i++)
+        ready.voters[i] = fl_reader_u64(r);
+    if (fl_reader_failed(r))
+        return false;
+    if (ready.n != 0)
+        gossip->ready = ready;
+    return true;
+}
+
 /* A later release may append fields. */
 int fl_gossip_receive(struct fl_gossip *gossip, uint64_t now_ms, uint64_t from, const uint8_t *data,
                       size_t len)
@@ -145,13 +174,15 @@ int fl_gossip_receive(struct fl_gossip *gossip, uint64_t now_ms, uint64_t from, 
     for (size_t i = 0; i < FL_ARRAY_LEN(states); i++)
         states[i] = (struct fl_gossip_state){fl_reader_u64(&r), fl_reader_u64(&r)};
     if (fl_reader_failed(&r) || fl_reader_u32(&sum) != fl_crc32c(0, data, len - 4) ||
-        !read_zones(gossip, &r))
+        !read_zones(gossip, &r) || !read_ready(gossip, from, &r))
         return FL_E_CORRUPT;
     news = place_of(gossip, from);
     news->level = level;
     news->is_full = (flags & FULL_FLAG) != 0;
     news->hangs = (flags & HANGS_FLAG) != 0;
     news->lacks_memory = (flags & MEMORY_FLAG) != 0;
+    news->is_unready = (flags & UNREADY_FLAG) != 0;
+    news->arrived = FL_ARRIVED_GOSSIP;
     for (size_t i = 0; i < FL_ARRAY_LEN(states); i++)
         fl_gossip_note_state(news, states[i].index, states[i].digest);
     news->heard_ms = now_ms;
@@ -165,6 +196,11 @@ void fl_gossip_note_level(struct fl_gossip *gossip, uint64_t now_ms, uint64_t id
 
     news->level = level;
     news->heard_ms = now_ms;
+}
+
+void fl_gossip_note_greeting(struct fl_gossip *gossip, uint64_t id)
+{
+    place_of(gossip, id)->arrived = FL_ARRIVED_GREETING;
 }
 
 void fl_gossip_note_disk_state(struct fl_gossip *gossip, const struct fl_disk_state *state)
@@ -249,6 +285,74 @@ struct fl_gossip_view fl_gossip_look(const struct fl_gossip *gossip, uint64_t no
     }
     view.is_short_of_space = n_spacious <= voters / 2;
     return view;
+}
+
+/* --- Readiness --- */
+
+static bool says_ready(const struct fl_gossip *gossip, uint64_t now_ms, uint64_t id)
+{
+    struct fl_gossip_news news = fl_gossip_news_of(gossip, id);
+    bool is_fresh = news.arrived == FL_ARRIVED_GOSSIP && now_ms < news.heard_ms + NEWS_MAX_MS;
+
+    return !news.is_unready && (is_fresh || id == gossip->ours.disk.server);
+}
+
+void fl_gossip_list_ready(struct fl_gossip *gossip, uint64_t now_ms, bool leads,
+                          const struct fl_member_info *members, unsigned n)
+{
+    struct fl_gossip_ready *ready = &gossip->ready;
+
+    if (!leads) {
+        if (ready->leader == gossip->ours.disk.server)
+            ready->leader = 0;
+        return;
+    }
+    *ready = (struct fl_gossip_ready){.leader = gossip->ours.disk.server};
+    for (unsigned i = 0; i < n; i++)
+        if (members[i].role == FL_MEMBER_VOTER && says_ready(gossip, now_ms, members[i].id))
+            ready->voters[ready->n++] = members[i].id;
+}
+
+static bool is_listed(const struct fl_gossip_ready *ready, uint64_t id)
+{
+    for (unsigned i = 0; i < ready->n; i++)
+        if (ready->voters[i] == id)
+            return true;
+    return false;
+}
+
+/* The leader is upgraded last, so it may send no list. A connection in either direction then shows
+ * that a voter runs. */
+static bool counts_as_ready(const struct fl_gossip *gossip, uint64_t leader, uint64_t id,
+                            bool is_reachable)
+{
+    struct fl_gossip_news news = news_of(gossip, id);
+
+    if (news_of(gossip, leader).arrived != FL_ARRIVED_GOSSIP)
+        return true; /* until the leader's first gossip, which follows within a second */
+    if (gossip->ready.leader == leader)
+        return is_listed(&gossip->ready, id);
+    return !news.is_unready && (is_reachable || news.arrived != FL_ARRIVED_NOTHING);
+}
+
+bool fl_gossip_lacks_ready_voter(const struct fl_gossip *gossip, uint64_t leader,
+                                 const struct fl_member_info *members, const bool *is_reachable,
+                                 unsigned n)
+{
+    unsigned voters = 0, n_ready = 0, n_connected = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        uint64_t id = members[i].id;
+
+        if (members[i].role != FL_MEMBER_VOTER)
+            continue;
+        voters++;
+        if (id == gossip->ours.disk.server || !counts_as_ready(gossip, leader, id, is_reachable[i]))
+            continue;
+        n_ready++;
+        n_connected += is_reachable[i] && news_of(gossip, id).arrived != FL_ARRIVED_NOTHING;
+    }
+    return n_connected < n_ready && n_ready > voters / 2;
 }
 
 /* --- Zones --- */

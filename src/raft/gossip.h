@@ -1,6 +1,6 @@
 /* Status messages between members, sent twice a second apart from consensus: full disk or memory, a
- * disk that hangs, the supported format level, what the disk contains, and the zones of all
- * members. Lost messages are harmless, because the next one has the same information. Pure: no
+ * disk that hangs, the supported format level, what the disk contains, readiness, and the zones of
+ * all members. Lost messages are harmless, because the next one has the same information. Pure: no
  * clock, no I/O. */
 #ifndef FL_RAFT_GOSSIP_H
 #define FL_RAFT_GOSSIP_H
@@ -11,6 +11,7 @@
 
 #include "base/buf.h"
 #include "raft/engine.h"
+#include "raft/member_list.h"
 #include "store/store.h"
 
 /* The digest of the state machine (core/machine.h) at an index. */
@@ -35,13 +36,24 @@ struct fl_gossip_news {
     uint16_t level;                   /* 0: unknown */
     bool is_full, hangs;              /* of the disk */
     bool lacks_memory;
+    bool is_unready; /* releases up to 0.6.0 never say so */
+    /* What has arrived on a connection that the member opened, since our start. */
+    enum { FL_ARRIVED_NOTHING, FL_ARRIVED_GREETING, FL_ARRIVED_GOSSIP } arrived;
     struct fl_gossip_zone zone;
     uint64_t heard_ms; /* 0: never */
+};
+
+/* The voters that are ready. The leader lists them for members that cannot hear each other. */
+struct fl_gossip_ready {
+    uint64_t leader; /* 0: no list */
+    uint64_t voters[FL_MEMBERS_MAX];
+    unsigned n;
 };
 
 struct fl_gossip {
     struct fl_gossip_news ours;     /* set by the owner */
     struct fl_gossip_news news[32]; /* larger than the number of members */
+    struct fl_gossip_ready ready;
 };
 
 void fl_gossip_encode(const struct fl_gossip *gossip, const struct fl_member_info *members,
@@ -55,6 +67,8 @@ int fl_gossip_receive(struct fl_gossip *gossip, uint64_t now_ms, uint64_t from, 
                       size_t len);
 /* A handshake contains the level, too. */
 void fl_gossip_note_level(struct fl_gossip *gossip, uint64_t now_ms, uint64_t id, uint16_t level);
+/* The member has connected to us. */
+void fl_gossip_note_greeting(struct fl_gossip *gossip, uint64_t id);
 /* From a handshake, or saved before our start. */
 void fl_gossip_note_disk_state(struct fl_gossip *gossip, const struct fl_disk_state *state);
 
@@ -66,6 +80,15 @@ struct fl_gossip_news fl_gossip_news_of(const struct fl_gossip *gossip, uint64_t
 /* Whether a majority of the voters, without us, has just reported a disk that works. */
 bool fl_gossip_others_can_write(const struct fl_gossip *gossip, uint64_t now_ms,
                                 const struct fl_member_info *members, unsigned n);
+
+/* Call before fl_gossip_encode(). Only a leader sends the list. */
+void fl_gossip_list_ready(struct fl_gossip *gossip, uint64_t now_ms, bool leads,
+                          const struct fl_member_info *members, unsigned n);
+/* Whether a ready voter lacks its connection to us or ours to it, while the other ready voters are
+ * a majority. `is_reachable` says for each member whether our connection is up. */
+bool fl_gossip_lacks_ready_voter(const struct fl_gossip *gossip, uint64_t leader,
+                                 const struct fl_member_info *members, const bool *is_reachable,
+                                 unsigned n);
 
 /* The leader's summary. */
 struct fl_gossip_view {

@@ -494,6 +494,13 @@ bool fl_member_has_caught_up(const struct fl_member *m)
     return m->has_caught_up;
 }
 
+/* As /readyz says, apart from the state of the gateway. */
+static bool is_ready(const struct fl_member *m)
+{
+    return m->has_caught_up && m->awaits_voters_until_ms == 0 && !m->is_stopping &&
+           !fl_member__only_others_write(m);
+}
+
 static void publish_figures(struct fl_member *m)
 {
     const struct fl_placement *placement = fl_machine_placement(fl_node_machine(m->node));
@@ -512,6 +519,7 @@ static void publish_figures(struct fl_member *m)
     figures->only_others_write = fl_member__only_others_write(m);
     figures->is_renewed = is_renewed(m);
     figures->has_caught_up = m->has_caught_up;
+    figures->awaits_voters = m->awaits_voters_until_ms != 0;
     figures->placement_version = placement != NULL ? placement->version : 0;
     figures->is_placement_moving = placement != NULL && fl_placement_is_moving(placement);
     figures->commit = m->commit_time;
@@ -532,6 +540,8 @@ static void refresh(struct fl_member *m)
     if (fl_engine_leader(m->engine) != 0)
         fl_lag_note_commit(&m->lag, m->now_ms, newest_commit(m));
     note_progress(m);
+    fl_member__await_voters(m);
+    m->gossip.ours.is_unready = !is_ready(m);
     publish_figures(m);
     fl_member__check_health(m, is_news);
 }
@@ -765,6 +775,7 @@ int fl_member_start(struct fl_member *m, const struct fl_member_config *config, 
     int r;
 
     m->now_ms = now_ms;
+    m->awaits_voters_until_ms = now_ms + AWAIT_VOTERS_MS;
     r = fl_engine_start(m->engine, now_ms, found->term, found->voted_for, found->snapshot,
                         found->start_index, found->entries, found->n);
     fl_store_recovered_deinit(&m->recovered);

@@ -89,6 +89,7 @@ static void gossip(struct fl_member *m, const struct fl_member_info *members, un
 {
     m->gossip.ours.disk.term = fl_engine_durable_term(m->engine);
     m->gossip.ours.disk.committed = fl_engine_durable_commit_index(m->engine);
+    fl_gossip_list_ready(&m->gossip, m->now_ms, leads(m), members, n);
     fl_buf_clear(&m->scratch);
     fl_gossip_encode(&m->gossip, members, n, &m->scratch);
     for (unsigned i = 0; i < n; i++) {
@@ -271,6 +272,27 @@ bool fl_member__only_others_write(const struct fl_member *m)
 
     return (disk_hangs(m) ? has_proof(m) : m->gossip.ours.is_full) &&
            fl_gossip_others_can_write(&m->gossip, m->now_ms, members.at, members.n);
+}
+
+static bool lacks_ready_voter(const struct fl_member *m)
+{
+    struct fl_member_list members = fl_member_list_of(m->engine);
+    bool is_reachable[FL_MEMBERS_MAX];
+
+    for (unsigned i = 0; i < members.n; i++)
+        is_reachable[i] =
+            members.at[i].id == m->server || m->ops->is_reachable(m->ctx, members.at[i].id);
+    return fl_gossip_lacks_ready_voter(&m->gossip, fl_engine_leader(m->engine), members.at,
+                                       is_reachable, members.n);
+}
+
+/* Once this node is ready, a rolling restart may stop the leader. The other voters must then be
+ * able to hold an election with this node, which needs a connection in each direction. */
+void fl_member__await_voters(struct fl_member *m)
+{
+    if (m->now_ms >= m->awaits_voters_until_ms ||
+        (m->has_caught_up && (leads(m) || !lacks_ready_voter(m))))
+        m->awaits_voters_until_ms = 0;
 }
 
 void fl_member__load_disk_states(struct fl_member *m)

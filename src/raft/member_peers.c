@@ -378,6 +378,8 @@ uint8_t fl_member_meet(struct fl_member *m, uint64_t now_ms, const struct fl_han
     fl_gossip_note_level(&m->gossip, now_ms, theirs->from, theirs->level);
     if (dialled == NULL)
         note_start(m, theirs);
+    if (dialled == NULL && theirs->role == FL_SPEAKS_RAFT)
+        fl_gossip_note_greeting(&m->gossip, theirs->from);
     return FL_PEER_WELCOME;
 }
 

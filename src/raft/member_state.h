@@ -11,6 +11,9 @@
 
 #define STATUS_EVERY_MS 200
 #define WHY_BYTES       512
+/* After a start, the other voters may take this long to connect. A restarted pod has a new address,
+ * and the DNS caches of Kubernetes keep the old one for up to 30 s. */
+#define AWAIT_VOTERS_MS 40000
 
 #define RETIRED_REMEDY                                                                             \
     "Move the directory away, start the node with an empty one, and run `fencelock node replace`"
@@ -65,6 +68,7 @@ struct fl_member {
     uint64_t catch_up_index; /* has caught up when this is applied; 0: unknown */
     uint64_t catch_up_ms;    /* when that goal was set */
     struct fl_lag lag;
+    uint64_t awaits_voters_until_ms; /* 0: the wait is over until the next start */
 
     /* Snapshots. At most one is being taken, one sent to each peer, one received, and one
      * installed. */
@@ -151,6 +155,7 @@ void fl_member__close_backup(void *ctx);
 
 /* member_health.c */
 bool fl_member__update_own_status(struct fl_member *m);
+void fl_member__await_voters(struct fl_member *m);
 void fl_member__check_health(struct fl_member *m, bool is_news);
 /* For a new leader, which may write the first entry of its cluster in the same step. */
 void fl_member__choose_level(struct fl_member *m);

@@ -151,6 +151,7 @@ foreach name, spec : {
     'run_rounds': [[files('cli/run_rounds.py'), '--rounds', '20'], 10, hard_to_kill, []],
     'run_rounds_long': [[files('cli/run_rounds.py'), '--rounds', '500'], 60, hard_to_kill, 'long'],
     'sick_voters': [files('raft/sick_voters.py'), 60, slow_disk, 'long'],
+    'stale_names': [files('raft/stale_names.py'), 60, [], 'long'],
     'slow_disks_long': [[files('raft/slow_disks.py'), '--runs', '20'], 150, slow_disk, 'long'],
     'nemesis': [[files('../torture'), '--seconds', '20', '--seed', '1'], 40, [netbox, load], []],
     'nemesis_long': [[files('../torture'), '--porcupine', '--seconds', '120'], 40, [netbox, load], 'long'],

@@ -79,6 +79,65 @@ TEST(only_other_voters_with_fresh_news_of_a_good_disk_can_write_for_us)
     assert_false(fl_gossip_others_can_write(&gossip, 4000, members, 4));
 }
 
+/* Node 1 has just started, and hears from its leader, node 2. */
+static void hear_leader(struct fl_gossip *gossip, uint64_t now_ms, struct fl_gossip *leader)
+{
+    struct fl_buf buf = FL_BUF_INIT;
+
+    fl_gossip_list_ready(leader, now_ms, true, members, 4);
+    fl_gossip_encode(leader, members, 4, &buf);
+    assert_int_equal(fl_gossip_receive(gossip, now_ms, 2, buf.data, buf.len), FL_OK);
+    fl_buf_deinit(&buf);
+}
+
+static bool waits(const struct fl_gossip *gossip, bool reaches_node_3)
+{
+    return fl_gossip_lacks_ready_voter(gossip, 2, members,
+                                       (const bool[]){true, true, reaches_node_3, false}, 4);
+}
+
+TEST(a_started_node_waits_for_both_connections_with_a_ready_voter)
+{
+    struct fl_gossip gossip = {.ours.disk.server = 1}, leader = {.ours.disk.server = 2};
+
+    hear(&leader, 1000, 3, (struct fl_gossip_news){0});
+    hear_leader(&gossip, 1000, &leader);
+    assert_true(waits(&gossip, false));
+    assert_true(waits(&gossip, true));
+    fl_gossip_note_greeting(&gossip, 3);
+    assert_true(waits(&gossip, false));
+    assert_false(waits(&gossip, true));
+}
+
+TEST(a_started_node_waits_only_while_the_other_ready_voters_are_a_majority)
+{
+    struct fl_gossip gossip = {.ours.disk.server = 1}, leader = {.ours.disk.server = 2};
+
+    hear(&leader, 1000, 3, (struct fl_gossip_news){.is_unready = true});
+    hear_leader(&gossip, 1000, &leader);
+    assert_false(waits(&gossip, true));
+    hear(&leader, 2000, 3, (struct fl_gossip_news){0});
+    hear_leader(&gossip, 4999, &leader);
+    assert_true(waits(&gossip, true));
+    hear_leader(&gossip, 5000, &leader);
+    assert_false(waits(&gossip, true));
+    hear(&leader, 6000, 3, (struct fl_gossip_news){0});
+    leader.ours.is_unready = true;
+    hear_leader(&gossip, 6000, &leader);
+    assert_false(waits(&gossip, true));
+}
+
+TEST(if_the_leader_sends_no_list_a_started_node_waits_for_the_voters_that_run)
+{
+    struct fl_gossip gossip = {.ours.disk.server = 1};
+
+    fl_gossip_note_greeting(&gossip, 2);
+    assert_true(waits(&gossip, false)); /* a list may still come */
+    hear(&gossip, 1000, 2, (struct fl_gossip_news){0});
+    assert_false(waits(&gossip, false));
+    assert_true(waits(&gossip, true));
+}
+
 /* A node that restarts with an empty directory has a new ID each time. */
 TEST(new_servers_do_not_replace_acknowledged_entries)
 {
