@@ -73,6 +73,46 @@ static void note_unreachable(struct kube_api *api, const char *cause)
              cause);
 }
 
+/* On a socket with a timeout, Linux does not restart an interrupted call. That needs no signal
+ * handler: it is enough that the container is frozen for a moment (signal(7)). */
+static bool connect_socket(int fd, const struct addrinfo *to)
+{
+    while (connect(fd, to->ai_addr, to->ai_addrlen) != 0)
+        if (errno != EINTR)
+            return false;
+    return true;
+}
+
+static bool was_interrupted(const SSL *tls)
+{
+    bool is_eintr = errno == EINTR;
+    int error = SSL_get_error(tls, 0);
+
+    return is_eintr && (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE);
+}
+
+/* Includes the handshake. */
+static bool send_request(SSL *tls, const struct fl_buf *request)
+{
+    size_t n;
+
+    SSL_set_connect_state(tls);
+    while (SSL_write_ex(tls, request->data, request->len, &n) != 1)
+        if (!was_interrupted(tls))
+            return false;
+    return true;
+}
+
+static void receive_response(SSL *tls, struct fl_buf *response)
+{
+    size_t n;
+
+    do {
+        while (SSL_read_ex(tls, fl_buf_reserve(response, BUFSIZ), BUFSIZ, &n) == 1)
+            fl_buf_commit(response, n);
+    } while (was_interrupted(tls));
+}
+
 static int connect_to_api(struct kube_api *api)
 {
     const struct timeval silence = {.tv_sec = SILENCE_S_MAX};
@@ -87,8 +127,9 @@ static int connect_to_api(struct kube_api *api)
     fd = socket(found->ai_family, SOCK_STREAM, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &silence, sizeof silence) != 0 ||
         setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &silence, sizeof silence) != 0 ||
-        connect(fd, found->ai_addr, found->ai_addrlen) != 0) {
-        note_unreachable(api, strerror(errno == EINPROGRESS ? ETIMEDOUT : errno));
+        !connect_socket(fd, found)) {
+        note_unreachable(api,
+                         strerror(errno == EINPROGRESS || errno == EALREADY ? ETIMEDOUT : errno));
         if (fd >= 0)
             close(fd);
         fd = -1;
@@ -111,7 +152,6 @@ static bool exchange(struct kube_api *api, const struct fl_buf *request, struct 
 {
     int fd = connect_to_api(api);
     const char *cause;
-    size_t n;
     SSL *tls;
 
     if (fd < 0)
@@ -119,9 +159,8 @@ static bool exchange(struct kube_api *api, const struct fl_buf *request, struct 
     ERR_clear_error();
     tls = SSL_new(api->tls);
     if (tls != NULL && set_server_name(tls, api->host) && SSL_set_fd(tls, fd) == 1 &&
-        SSL_connect(tls) == 1 && SSL_write_ex(tls, request->data, request->len, &n) == 1)
-        while (SSL_read_ex(tls, fl_buf_reserve(response, BUFSIZ), BUFSIZ, &n) == 1)
-            fl_buf_commit(response, n);
+        send_request(tls, request))
+        receive_response(tls, response);
     cause = ERR_reason_error_string(ERR_peek_last_error());
     if (response->len == 0)
         note_unreachable(api, cause != NULL ? cause : "it does not answer");
