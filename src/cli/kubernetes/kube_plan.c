@@ -91,7 +91,8 @@ static bool is_outdated(const struct kube_state *s, const struct kube_pod *pod)
 
 static bool has_other_peers(const struct kube_state *s, const struct kube_pod *pod)
 {
-    return pod->revision == KUBE_OTHER_PEERS && can_restart(pod) && s->members != KUBE_NO_LEADER;
+    return pod->revision == KUBE_OTHER_PEERS && can_restart(pod) &&
+           (s->members != KUBE_NO_LEADER || pod->directory == KUBE_HAS_DATA);
 }
 
 static bool switches_tls(const struct kube_state *s, const struct kube_pod *pod)
@@ -147,11 +148,24 @@ static bool takes_releases(const struct kube_state *s, const struct kube_pod *po
     return is_working_voter(s, pod) || (pod->phase == KUBE_READY && lacks_room);
 }
 
+/* KP8. On an overloaded machine, a node votes although all probes and requests time out. */
+static bool may_vote(const struct kube_state *s, const struct kube_pod *pod)
+{
+    if (is_outsider(s, pod))
+        return false;
+    if (pod->phase == KUBE_READY || pod->role == KUBE_VOTER || is_impaired(s, pod))
+        return true;
+    if (s->cluster_id[0] == '\0' || s->is_restoring)
+        return false; /* there is no majority to keep */
+    /* The node's own answer is newer than the status of its pod. */
+    return pod->directory == KUBE_SILENT ? pod->phase == KUBE_UNREADY
+                                         : pod->directory == KUBE_HAS_DATA;
+}
+
 /* Its restart costs no vote, and the change may repair it. */
 static bool is_outdated_and_idle(const struct kube_state *s, const struct kube_pod *pod)
 {
-    return is_outdated(s, pod) && can_restart(pod) && !is_impaired(s, pod) &&
-           (is_outsider(s, pod) || (pod->phase != KUBE_READY && pod->role != KUBE_VOTER));
+    return is_outdated(s, pod) && can_restart(pod) && !may_vote(s, pod);
 }
 
 static bool has_old_directory(const struct kube_state *s, const struct kube_pod *pod)
@@ -441,10 +455,14 @@ static bool restarts_come_first(const struct kube_state *s)
             count(wanted_nodes(s) & ~those(s, is_outsider)) >= VOTERS_MIN);
 }
 
-/* By pods that only this Job can make ready. Then no drain can stop a voter either. */
-static bool budget_is_spent(const struct kube_state *s)
+/* By pods that only this Job can make ready: new nodes, or several voters of KP7. Then no drain can
+ * stop a voter either. */
+static bool budget_is_spent(const struct kube_state *s, unsigned node)
 {
-    return those(s, is_unready_outsider) != 0;
+    unsigned impaired = those(s, is_impaired) & ~those(s, is_ready);
+
+    return those(s, is_unready_outsider) != 0 ||
+           ((impaired & KUBE_BIT(node)) != 0 && count(impaired) > 1);
 }
 
 /* Those that the cluster needs least go first. */
@@ -469,15 +487,20 @@ static struct kube_step restart_next(const struct kube_state *s, unsigned outdat
     if (those(s, is_stranded) != 0)
         return refuse_beside_stranded(highest(those(s, is_stranded)));
     down = (down | those(s, needs_machine)) & ~KUBE_BIT(node);
+    if (down != 0 && s->pods[node].phase != KUBE_READY)
+        return step_of(
+            KUBE_WAIT, 0,
+            "node %u is down (%s). Node %u is not ready either, but may still vote, so it must not "
+            "restart yet. If only this change can repair node %u, delete its pod",
+            highest(down), trouble_of(s, highest(down)), node, node);
     if (down != 0)
         return step_of(KUBE_WAIT, 0, "node %u is down (%s), so node %u must not restart yet",
                        highest(down), trouble_of(s, highest(down)), node);
     if (s->other_voter_down != 0)
         return step_of(KUBE_WAIT, 0, "node %u is down, so node %u must not restart yet",
                        s->other_voter_down, node);
-    return step_of(s->pods[node].phase == KUBE_READY && !budget_is_spent(s) ? KUBE_EVICT
-                                                                            : KUBE_RESTART,
-                   KUBE_BIT(node), "restarting node %u", node);
+    return step_of(budget_is_spent(s, node) ? KUBE_RESTART : KUBE_EVICT, KUBE_BIT(node),
+                   "restarting node %u", node);
 }
 
 static unsigned those_in_zone_of(const struct kube_state *s, unsigned node)
@@ -534,6 +557,13 @@ static struct kube_step form_cluster(const struct kube_state *s)
                        s->scout_why);
     return step_of(KUBE_SCOUT, KUBE_BIT(crowded),
                    "scheduling a test pod, to find out whether any zone has no Fencelock node");
+}
+
+/* The first node has the new cluster's ID before the others do. */
+static struct kube_step await_formation(const struct kube_state *s, unsigned node)
+{
+    return step_of(KUBE_WAIT, 0, "node %u has not joined the new cluster %s yet (%s)", node,
+                   s->cluster_id, s->pods[node].why);
 }
 
 static struct kube_step refuse_second_cluster(const struct kube_state *s)
@@ -604,13 +634,13 @@ struct kube_step kube_plan_after(const struct kube_state *s)
                        "restarting the nodes that are down, with the new settings");
     if (removal.action != KUBE_DONE)
         return removal;
+    if (s->cluster_id[0] != '\0' && !s->is_restoring && s->members == KUBE_NO_LEADER &&
+        is_majority(s, empty))
+        return s->is_forming ? await_formation(s, highest(empty)) : refuse_second_cluster(s);
     if (those(s, is_outdated) != 0 && !s->is_restoring && restarts_come_first(s))
         return restart_next(s, those(s, is_outdated));
     if (s->cluster_id[0] == '\0' && empty == wanted_nodes(s))
         return form_cluster(s);
-    if (s->cluster_id[0] != '\0' && !s->is_restoring && s->members == KUBE_NO_LEADER &&
-        is_majority(s, empty))
-        return refuse_second_cluster(s);
     return complete_members(s);
 }
 

@@ -13,9 +13,10 @@
  *      Kubernetes replaces could start.
  * KP7  A voter that lags or is short of memory, or whose disk hangs or is full, does not count as
  *      working. It restarts alone, and not while releases need its vote.
- * KP8  A voter whose pod is ready stops by eviction, so that the disruption budget decides between
- *      this change and a drain. KP1 alone rests on a view that may be a second old. The exceptions
- *      are those of KP1, and the one of budget_is_spent().
+ * KP8  A pod that may still vote stops by eviction, so that the disruption budget decides between
+ *      this change and a drain. KP1 alone rests on a view that may be a second old. A pod that is
+ *      silent or not ready may still vote. The exceptions are those of KP1, and of
+ *      budget_is_spent().
  * KP9  A new cluster forms only on nodes that are spread evenly over the zones.
  * KP10 No node gets an image that cannot read the format level in use, except for a restore. */
 #ifndef FL_CLI_KUBERNETES_KUBE_PLAN_H
@@ -48,8 +49,9 @@ struct kube_pod {
         KUBE_ABSENT,      /* or it is being deleted */
         KUBE_STRANDED,    /* its machine does not answer, so nothing can restart it */
         KUBE_UNSCHEDULED, /* it waits for a machine */
-        KUBE_CRASHING,
-        KUBE_UNREADY,
+        KUBE_UNSTARTED,   /* it waits for its image, its volumes or its init container */
+        KUBE_CRASHING,    /* its process has ended, and waits for the next attempt */
+        KUBE_UNREADY,     /* its process runs */
         KUBE_READY,
     } phase;
     enum { KUBE_CURRENT, KUBE_OTHER_PEERS, KUBE_OUTDATED } revision;
@@ -86,6 +88,7 @@ struct kube_state {
     /* Of the cluster that the release has or had, and of the one that an unfinished restore has
      * taken off all nodes. Empty: none. */
     char cluster_id[KUBE_ID_BYTES], emptied_id[KUBE_ID_BYTES];
+    bool is_forming; /* a Job has begun to form the cluster, and no Job has seen a leader yet */
     enum {
         KUBE_NO_LEADER,      /* or none that the Job can reach */
         KUBE_MEMBERS_HIDDEN, /* the Job may not ask for them */

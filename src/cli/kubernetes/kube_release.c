@@ -139,6 +139,11 @@ static bool is_true(const json_t *pod, const char *condition)
     return strcmp(kube_text(find_condition(pod, condition), "status"), "True") == 0;
 }
 
+static bool has_crashed(const json_t *pod)
+{
+    return json_integer_value(kube_get(container_status(pod), "restartCount")) != 0;
+}
+
 static enum kube_phase phase_of(const json_t *pod)
 {
     /* For a silent machine, Kubernetes changes only the first of these conditions. */
@@ -151,8 +156,9 @@ static enum kube_phase phase_of(const json_t *pod)
         return KUBE_READY;
     if (kube_text(pod, "spec/nodeName")[0] == '\0')
         return KUBE_UNSCHEDULED;
-    return json_integer_value(kube_get(container_status(pod), "restartCount")) != 0 ? KUBE_CRASHING
-                                                                                    : KUBE_UNREADY;
+    if (kube_get(container_status(pod), "state/running") != NULL)
+        return KUBE_UNREADY;
+    return has_crashed(pod) ? KUBE_CRASHING : KUBE_UNSTARTED;
 }
 
 static void explain_pod(struct kube_pod *view, const json_t *pod, const char *release)
@@ -171,7 +177,7 @@ static void explain_pod(struct kube_pod *view, const json_t *pod, const char *re
         SET_TEXT(view->why, "the machine %s does not answer", kube_text(pod, "spec/nodeName"));
     else if (unscheduled[0] != '\0')
         SET_TEXT(view->why, "%s", unscheduled);
-    else if (view->phase == KUBE_CRASHING)
+    else if (has_crashed(pod))
         SET_TEXT(view->why, "it crashes: see kubectl logs %s", name);
     else if (waiting[0] != '\0')
         SET_TEXT(view->why, "%s: see kubectl describe pod %s", waiting, name);
@@ -439,6 +445,15 @@ static bool record_cluster(struct kube_release *r)
            kube_release_record(r, json_pack("{s:s}", "cluster", s->cluster_id));
 }
 
+static bool record_formation(struct kube_release *r)
+{
+    bool is_recorded = kube_get(r->record, "data/forming") != NULL;
+
+    r->state.is_forming = is_recorded && r->running_id[0] == '\0';
+    return r->state.is_forming == is_recorded ||
+           kube_release_record(r, json_pack("{s:n}", "forming"));
+}
+
 static void forget_objects(struct kube_release *r)
 {
     json_decref(r->stateful_set);
@@ -485,7 +500,7 @@ bool kube_release_read(struct kube_release *r)
     /* After the nodes: the names by which they have answered come from the same EndpointSlices. */
     if (r->checks_zones && s->cluster_id[0] == '\0' && !kube_zones_read(&r->api, r->name, s))
         return false;
-    return record_cluster(r);
+    return record_cluster(r) && record_formation(r);
 }
 
 void kube_release_deinit(struct kube_release *r)

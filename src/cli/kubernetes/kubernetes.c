@@ -123,13 +123,22 @@ static int change_member(struct kube_release *r, enum kube_action action, unsign
     return code == FL_E_DENIED || code == FL_E_CREDENTIAL ? FL_E_DENIED : FL_E_AGAIN;
 }
 
+static bool start_formation(struct job *job)
+{
+    struct kube_release *r = &job->release;
+
+    if (!kube_release_record(r, json_pack("{s:s}", "forming", r->order)))
+        return false;
+    job->init = cli_daemon_start((const char *[]){"--init", NULL}, r->node_options, STDOUT_FILENO);
+    return true;
+}
+
 static int take_step_for(struct job *job, enum kube_action action, unsigned node, char *why)
 {
     struct kube_release *r = &job->release;
 
     if (action == KUBE_FORM && job->init <= 0)
-        job->init =
-            cli_daemon_start((const char *[]){"--init", NULL}, r->node_options, STDOUT_FILENO);
+        return result_of_api(&r->api, start_formation(job), why);
     if (action == KUBE_SCOUT)
         return result_of_api(&r->api, kube_zones_scale_scout(&r->api, r->name, 1), why);
     if (action == KUBE_EVICT && !is_still_as_examined(r, node)) {

@@ -60,6 +60,42 @@ TEST(a_node_that_is_down_gets_the_change_first_and_then_the_others_wait_for_it)
     expect(kube_plan_after(&s), KUBE_WAIT, 0);
 }
 
+TEST(a_change_repairs_all_pods_whose_process_does_not_run)
+{
+    struct kube_state s = outdated(3);
+
+    s.members = KUBE_NO_LEADER;
+    s.pods[1] = (struct kube_pod){KUBE_UNSCHEDULED, KUBE_OUTDATED};
+    s.pods[2] = (struct kube_pod){KUBE_UNSTARTED, KUBE_OUTDATED};
+    s.pods[3] = (struct kube_pod){KUBE_CRASHING, KUBE_OUTDATED};
+    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(1) | KUBE_BIT(2) | KUBE_BIT(3));
+    s.pods[3].directory = KUBE_HAS_DATA; /* it has started since the kubelet's report */
+    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(1) | KUBE_BIT(2));
+}
+
+TEST(a_silent_voter_restarts_only_within_the_budget)
+{
+    struct kube_state s = outdated(5);
+
+    fail_node(&s, 1, KUBE_UNREADY);
+    expect(kube_plan_after(&s), KUBE_EVICT, KUBE_BIT(1));
+    fail_node(&s, 2, KUBE_UNREADY);
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+    assert_non_null(strstr(kube_plan_after(&s).text, "repair node 2, delete its pod"));
+}
+
+TEST(busy_voters_do_not_restart_for_more_nodes)
+{
+    struct kube_state s = {.nodes = 5, .replicas = 5, .cluster_id = "00000000000000aa"};
+
+    for (unsigned i = 1; i <= 3; i++)
+        s.pods[i] = (struct kube_pod){KUBE_UNREADY, KUBE_OTHER_PEERS};
+    s.pods[4] = s.pods[5] = (struct kube_pod){KUBE_UNREADY, .directory = KUBE_EMPTY};
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+    s.pods[2].directory = KUBE_HAS_DATA;
+    expect(kube_plan_after(&s), KUBE_KEEP, KUBE_BIT(2));
+}
+
 TEST(a_dead_machine_counts_before_kubernetes_notices_it)
 {
     struct kube_state s = outdated(3);
@@ -78,8 +114,7 @@ TEST(no_working_voter_restarts_beside_one_that_cannot_write)
 
             s.pods[1].role = role;
             s.pods[1].phase = phase;
-            expect(kube_plan_after(&s), phase == KUBE_READY ? KUBE_EVICT : KUBE_RESTART,
-                   KUBE_BIT(1));
+            expect(kube_plan_after(&s), KUBE_EVICT, KUBE_BIT(1));
             s.pods[1].revision = KUBE_CURRENT;
             expect(kube_plan_after(&s), KUBE_WAIT, 0);
             assert_non_null(strstr(kube_plan_after(&s).text, "node 1 is down (its disk"));
@@ -204,11 +239,12 @@ TEST(a_member_without_a_pod_is_removed_only_if_its_address_names_one)
 static struct kube_pod pod_in_state(unsigned number, bool has_roles)
 {
     struct kube_pod pod = {.phase = number % PHASES,
-                           .revision = number / PHASES % 2 != 0 ? KUBE_OUTDATED : KUBE_CURRENT,
-                           .directory = KUBE_HAS_DATA};
+                           .revision = number / PHASES % 2 != 0 ? KUBE_OUTDATED : KUBE_CURRENT};
 
     if (has_roles)
         pod.role = number / (PHASES * 2);
+    if (pod.phase == KUBE_READY || pod.role >= KUBE_VOTER)
+        pod.directory = KUBE_HAS_DATA;
     return pod;
 }
 
@@ -220,10 +256,10 @@ static void check_step(const struct kube_state *s, struct kube_step step)
 
     for (unsigned i = 1; i <= 3; i++) {
         const struct kube_pod *pod = &s->pods[i];
-        bool is_ready = pod->phase == KUBE_READY;
+        bool is_ready = pod->phase == KUBE_READY, runs = is_ready || pod->phase == KUBE_UNREADY;
 
-        if (is_known ? pod->role == KUBE_VOTER || (is_ready && pod->role == KUBE_UNREACHABLE_VOTER)
-                     : is_ready)
+        if (is_known ? pod->role == KUBE_VOTER || (runs && pod->role == KUBE_UNREACHABLE_VOTER)
+                     : runs)
             voting |= KUBE_BIT(i);
         if (is_known ? pod->role == KUBE_VOTER && is_ready : is_ready)
             working |= KUBE_BIT(i);
@@ -242,7 +278,7 @@ static void check_step(const struct kube_state *s, struct kube_step step)
     if (stops && (step.nodes & releasing) != 0)
         assert_int_equal(__builtin_popcount(releasing & ~step.nodes), 2);
     if (step.action == KUBE_RESTART)
-        assert_int_equal(step.nodes & (working | releasing), 0);
+        assert_int_equal(step.nodes & (voting | releasing), 0);
     assert_int_not_equal(step.action, KUBE_FORM);
 }
 
@@ -382,6 +418,20 @@ TEST(the_advice_prefers_a_volume_that_has_survived)
     s.pods[1] = s.pods[3] = (struct kube_pod){KUBE_UNREADY, .directory = KUBE_EMPTY};
     s.pods[2] = (struct kube_pod){KUBE_UNREADY, .directory = KUBE_HAS_DATA};
     expect_refusal(kube_plan_after(&s), "The volume of node 2 has survived");
+    s.pods[2].revision = KUBE_OUTDATED;
+    expect_refusal(kube_plan_after(&s), "The volume of node 2 has survived");
+}
+
+TEST(a_slow_first_install_waits_for_the_nodes_that_are_still_empty)
+{
+    struct kube_state s = {.nodes = 3, .cluster_id = "00000000000000aa", .is_forming = true};
+
+    s.pods[1] = (struct kube_pod){KUBE_UNREADY, .directory = KUBE_HAS_DATA};
+    s.pods[2] = s.pods[3] = (struct kube_pod){KUBE_UNREADY, .directory = KUBE_EMPTY};
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+    assert_non_null(strstr(kube_plan_after(&s).text, "node 3 has not joined the new cluster"));
+    s.pods[1].directory = KUBE_EMPTY; /* KP3 */
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
 }
 
 TEST(without_a_record_a_restore_waits_until_the_nodes_have_named_their_cluster)
