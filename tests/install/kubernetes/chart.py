@@ -360,6 +360,12 @@ class Chart(unittest.TestCase):
         found, _, node, _ = list(self.each())[list(VALUES).index("TLS by cert-manager")]
         self.assertIn(f"--peer-name=5={found['Certificate']['dnsNames'][0]}", node["spec"]["containers"][0]["args"])
 
+    def test_the_certificate_has_each_name_of_the_service(self):
+        found, *_ = list(self.each())[list(VALUES).index("TLS by cert-manager")]
+        page = (PACKAGING / "../../docs/operations/kubernetes.md").read_text()
+        self.assertIn("fencelock.default.svc.cluster.local", found["Certificate"]["dnsNames"])
+        self.assertEqual(re.search(r"--host (\S+)", page)[1].split(","), found["Certificate"]["dnsNames"])
+
     def test_fencelockd_accepts_all_options(self):
         """With the files of the Secrets."""
         subprocess.run([TOOL, "cert", "tls", "--host", "fencelock", "--dir", self.directory], check=True,
@@ -398,7 +404,7 @@ class Chart(unittest.TestCase):
 
     def test_http_host_adds_to_the_names_of_the_service(self):
         text = self.render({"config": {"http_host": "locks.example.com"}})
-        self.assertIn('.svc,locks.example.com"\n', text)
+        self.assertIn('.svc.cluster.local,locks.example.com"\n', text)
         self.assertNotIn("--http-host", text)
 
     def test_the_password_for_redis_comes_from_a_secret(self):

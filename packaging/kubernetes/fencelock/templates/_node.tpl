@@ -47,7 +47,7 @@ containers:
           fieldRef:
             fieldPath: metadata.namespace
       - name: FENCELOCK_HTTP_HOST # With those of "config": an argument would replace this list.
-        {{- $hosts := printf "%[1]s,%[1]s.$(NAMESPACE),%[1]s.$(NAMESPACE).svc" (include "fencelock.name" .) }}
+        {{- $hosts := printf "%[1]s,%[1]s.$(NAMESPACE),%[1]s.$(NAMESPACE).svc,%[1]s.$(NAMESPACE).svc.cluster.local" (include "fencelock.name" .) }}
         {{- range pick (.Values.config | default dict) "http_host" "http-host" }}{{ $hosts = print $hosts "," . }}{{ end }}
         value: {{ quote $hosts }}
       # For the tool: kubectl exec fencelock-1 -- fencelock status

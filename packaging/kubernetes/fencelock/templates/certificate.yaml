@@ -12,5 +12,6 @@ spec:
     - {{ include "fencelock.name" $ | quote }}
     - "{{ include "fencelock.name" $ }}.{{ $.Release.Namespace }}"
     - {{ include "fencelock.name" $ }}.{{ $.Release.Namespace }}.svc
+    - {{ include "fencelock.name" $ }}.{{ $.Release.Namespace }}.svc.cluster.local
     - localhost
 {{- end }}
