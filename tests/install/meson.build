@@ -29,6 +29,11 @@ test('kubernetes', python,
     env: rig_environment,
     depends: [fencelock_tool, fencelockd, fencelockd_next],
     suite: ['install', 'long'], protocol: 'exitcode', timeout: 3000, priority: 90)
+test('kubernetes_failures', python,
+    args: [files('kubernetes/failures.py')],
+    env: rig_environment,
+    depends: [fencelock_tool, fencelockd],
+    suite: ['install', 'long'], protocol: 'exitcode', timeout: 3000, priority: 90)
 test('kubernetes_scheduling', python,
     args: [files('kubernetes/scheduling.py')],
     env: rig_environment,

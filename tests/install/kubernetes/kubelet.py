@@ -1,19 +1,16 @@
-"""Stands in for the scheduler, the kubelet, the storage and the network of one Kubernetes namespace.
+"""Stands in for the scheduler, the kubelet and the storage of one Kubernetes namespace.
 
 A container is a real process: unprivileged, in a root directory with only its image, libraries and volumes. Each pod
-has an address of POD_NETWORK. Names resolve through /etc/hosts. Needs root, and a network namespace of its own."""
+has a new address and its own DNS cache (network.py). Needs root, and a network namespace of its own."""
 import base64
 import contextlib
 import http.server
-import itertools
 import math
 import os
-import random
 import re
-import select
 import shlex
 import shutil
-import socket
+import signal
 import socketserver
 import ssl
 import subprocess
@@ -21,17 +18,13 @@ import threading
 import traceback
 import urllib.request
 
-from control_plane import API_NAME, API_PORT
+import network
+from control_plane import API_PORT
 
-SERVICE_IP = "127.0.0.2"
-POD_NETWORK = "10.244.0.0/16"  # on the loopback device; an EndpointSlice takes no address of 127.0.0.0/8
+MACHINE_GRACE_SECONDS = 50  # the default of --node-monitor-grace-period
 PAUSE = 0.3  # seconds
 USER = 65532
 UNVERIFIED = ssl._create_unverified_context()  # as the kubelet's probes
-
-
-def node_ip(number):
-    return f"10.244.1.{number}"
 
 
 class Pod(threading.Thread):
@@ -40,17 +33,19 @@ class Pod(threading.Thread):
         self.kubelet, self.manifest, self.spec = kubelet, manifest, manifest["spec"]
         self.name, self.uid = manifest["metadata"]["name"], manifest["metadata"]["uid"]
         self.node = int(manifest["metadata"]["labels"].get("apps.kubernetes.io/pod-index", 0))
-        self.ip = node_ip(self.node) if self.node else f"10.244.2.{next(kubelet.addresses)}"
+        self.ip = next(network.addresses)
         self.dir = kubelet.dir / self.uid
         self.dir.mkdir()
         self.log = self.dir / "log"
         self.log.touch()
+        self.dns = network.DnsCache(self.dir / "dns", kubelet.node_ips)
         self.ending = threading.Event()
         self.process, self.reported, self.is_ready, self.restarts = None, None, False, 0
 
     def run(self):
         try:
             self.live()
+            network.silence_address(self.ip)
             self.ending.wait()
             if self.reported is None or self.reported["phase"] not in ("Failed", "Succeeded"):
                 self.report("Failed", terminated={"exitCode": 137})
@@ -73,14 +68,21 @@ class Pod(threading.Thread):
             assert self.run_container(first, volumes) == 0 or self.ending.is_set(), self.log.read_text()
         while not self.ending.is_set():
             code = self.run_container(container, volumes)
-            while self.node in self.kubelet.dead and not self.kubelet.stopping.wait(PAUSE):
-                pass
+            if self.node in self.kubelet.dead:
+                return self.stay_dead()
             policy = self.spec["restartPolicy"]
             if policy == "Never" or self.ending.is_set() or (code == 0 and policy == "OnFailure"):
                 return self.report("Failed" if code else "Succeeded", terminated={"exitCode": code})
             self.restarts += 1
             self.report("Running", waiting={"reason": "CrashLoopBackOff"})
-            self.ending.wait(2)
+            self.ending.wait(min(5 * 2 ** self.restarts, 300))  # the back-off of a kubelet
+
+    def stay_dead(self):
+        """Reports what the controller of machines would."""
+        if not self.kubelet.stopping.wait(MACHINE_GRACE_SECONDS):
+            self.kubelet.call("PATCH", f"pods/{self.name}/status",
+                              {"status": {"conditions": [{"type": "Ready", "status": "False"}]}})
+        self.kubelet.stopping.wait()
 
     def report(self, phase, is_ready=False, **state):
         self.is_ready = is_ready
@@ -140,7 +142,7 @@ class Pod(threading.Thread):
     def command(self, container, volumes):
         root = self.kubelet.root
         mounts = [(path, path, True) for path in ("/usr/lib", "/proc", "/dev")]
-        mounts += [(self.kubelet.images[container["image"]], "/usr/bin", True)]
+        mounts += [(self.kubelet.images[container["image"]], "/usr/bin", True), (self.dns.dir, "/dns", True)]
         mounts += [(volumes[one["name"]], one["mountPath"], one.get("readOnly")) for one in container["volumeMounts"]]
         script = [f"mount --bind {'-r' if is_read_only else ''} {shlex.quote(str(source))} {root}{target}"
                   for source, target, is_read_only in mounts]
@@ -202,7 +204,8 @@ class Kubelet(contextlib.ExitStack):
         self.pods, self.dead, self.faults = {}, set(), []
         self.free_cpus = {}  # for the next pod of a node, by its ID. A pod that requests more stays Pending
         self.api_host = "127.0.0.1"
-        self.addresses = itertools.count(1)
+        self.node_ips, self.endpoints = {}, None
+        self.dns_seconds = 2  # with network.DNS_SECONDS, each restart takes half a minute
         self.stopping = threading.Event()
         self.fewest_nodes = self.fewest_ready = 0  # that ran, and were ready, at any time; the test resets them
 
@@ -213,7 +216,6 @@ class Kubelet(contextlib.ExitStack):
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(self.plane.certificate, self.plane.key)
         self.serve(("127.0.0.1", 10250), Logs, tls)
-        self.serve((SERVICE_IP, 3362), Service)
         watcher = threading.Thread(target=self.watch, daemon=True)
         watcher.start()
         self.callback(self.stop, watcher)
@@ -243,15 +245,12 @@ class Kubelet(contextlib.ExitStack):
         if os.path.isdir("/usr/lib64"):
             shutil.copytree("/usr/lib64", self.root / "lib64")
         (self.root / "etc/nsswitch.conf").write_text("hosts: files\n")
-        (self.root / "etc/hosts").write_text(
-            f"127.0.0.1 {API_NAME}\n{SERVICE_IP} fencelock\n"
-            + "".join(f"{node_ip(i)} fencelock-{i}.fencelock-nodes\n" for i in range(1, 6)))
+        (self.root / "etc/hosts").symlink_to("/dns/hosts")
 
-    def serve(self, address, handler, tls=None):
+    def serve(self, address, handler, tls):
         server = self.enter_context(Listener(address, handler))
         server.kubelet = self
-        if tls:
-            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.callback(server.shutdown)
 
@@ -279,6 +278,19 @@ class Kubelet(contextlib.ExitStack):
             pod = Pod(self, listed[uid])
             self.pods = self.pods | {uid: pod}  # other threads read the old one
             pod.start()
+        self.update_network(listed)
+
+    def update_network(self, listed):
+        """From the pods' status, as Kubernetes does."""
+        nodes = {self.pods[uid]: manifest["status"] for uid, manifest in listed.items() if self.pods[uid].node}
+        self.node_ips = {pod.node: pod.ip for pod, status in nodes.items() if "podIP" in status}
+        for uid in listed:
+            self.pods[uid].dns.refresh(self.node_ips, self.dns_seconds)
+        endpoints = {pod.ip for pod, status in nodes.items() if not pod.ending.is_set()
+                     and ("Ready", "True") in ((one["type"], one["status"]) for one in status.get("conditions", []))}
+        if endpoints != self.endpoints:
+            network.set_endpoints(endpoints)
+            self.endpoints = endpoints
 
     @staticmethod
     def writable(directory):
@@ -309,13 +321,14 @@ class Kubelet(contextlib.ExitStack):
         self.fewest_nodes = min(self.fewest_nodes, len(self.nodes()))
 
     def cut_power(self, node):
-        """Until it is removed from `dead`. Reports it as the controller of machines does."""
+        """Its machine sends no further packet. Kubernetes notices that only after its grace period."""
         pod = self.nodes()[node]
         self.dead.add(node)
+        pod.process.send_signal(signal.SIGSTOP)
+        network.silence_address(pod.ip)
+        network.silence_process(pod.process.pid)
         pod.process.kill()
         pod.process.wait()
-        self.call("PATCH", f"pods/{pod.name}/status", {"status": {"conditions": [
-            {"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]}})
 
     def logs(self):
         return "".join(f"--- {pod.name}\n{pod.log.read_text()[-3000:]}" for pod in self.pods.values())
@@ -336,16 +349,3 @@ class Logs(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
-
-
-class Service(socketserver.BaseRequestHandler):
-    """Joins each connection to a node that is ready."""
-
-    def handle(self):
-        ready = [pod.ip for pod in self.server.kubelet.ready_nodes()]
-        if not ready:
-            return
-        with contextlib.suppress(OSError), socket.create_connection((random.choice(ready), 3362)) as node:
-            other = {node: self.request, self.request: node}
-            while data := (source := select.select(other, [], [])[0][0]).recv(65536):
-                other[source].sendall(data)

@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -13,9 +14,10 @@ import unittest
 
 import yaml
 
+import network
 from argo_cd import Application
 from control_plane import API_NAME, ControlPlane, from_conda, programs
-from kubelet import POD_NETWORK, SERVICE_IP, Kubelet, node_ip
+from kubelet import MACHINE_GRACE_SECONDS, Kubelet
 from releases import released
 from rig import BIN, PATIENCE, ROOT, TOOL, Process, at_once, environment, run, tool, wait_for
 
@@ -27,6 +29,11 @@ CERTIFICATES = {"metadata": {"name": "certificates.cert-manager.io"}, "spec": {
     "group": "cert-manager.io", "scope": "Namespaced", "names": {"kind": "Certificate", "plural": "certificates"},
     "versions": [{"name": "v1", "served": True, "storage": True,
                   "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}}
+
+
+def from_page(page, pattern):
+    [found] = re.findall(pattern, pathlib.Path(ROOT, f"docs/operations/{page}.md").read_text().replace("\\\n", ""))
+    return found
 
 
 def copy_programs(build, image):
@@ -61,7 +68,7 @@ class Release(unittest.TestCase):
         self.kubelet = self.enterContext(self.kubelet_class(plane, namespace, images))
         self.dir, self.helm_program, self.holder = self.kubelet.dir, plane.bin / "helm", None
         self.values = {"image": "fencelock:new", "nodes": 3, "storage": {"class": "elastic"}, "nodeTimeout": "1m"}
-        self.client = {"ENDPOINTS": f"{SERVICE_IP}:3362"}
+        self.client = {"ENDPOINTS": f"{network.SERVICE_IP}:3362"}
         self.application = Application(self)
         self.addCleanup(lambda: self.assertEqual(self.kubelet.faults, []))
 
@@ -87,7 +94,7 @@ class Release(unittest.TestCase):
 
     def create_secrets(self):
         """As the page does."""
-        tool("cert", "fencelock", "--host", "fencelock,localhost", cwd=self.dir)
+        tool(*from_page("kubernetes", r"\nfencelock (cert .*)").split(), cwd=self.dir)
         for name in "payments", "ops":
             (self.dir / name).write_text(tool("credential", name, "--add", "credentials", cwd=self.dir).stdout)
         (self.dir / "rules").write_text("serial 1\nfencelock all *\nops all *\npayments acquire,read *\n")
@@ -100,7 +107,7 @@ class Release(unittest.TestCase):
                      *(f"--from-file=tls.{end}=certs/{certificate}.{end}" for end in ("crt", "key")), cwd=self.dir)
 
     def use_tls(self):
-        self.client |= {"CA": self.dir / "certs/ca.crt", "SERVER_NAME": "fencelock"}
+        self.client |= {"CA": self.dir / "certs/ca.crt", "SERVER_NAME": "fencelock.default.svc.cluster.local"}
 
     def secure(self):
         self.create_secrets()
@@ -208,9 +215,9 @@ class Changes(Release):
         for node in 2, 3:
             self.tool("node", "remove", str(node))
             self.lose_volumes(node)
-            self.tool("node", "add", f"{node}={node_ip(node)}:3363")
+            self.tool("node", "add", f"{node}={network.alias(node)}:3363")
         self.change(lambda: self.upgrade(image="fencelock:newer"), nodes=5, restarts=range(1, 6))
-        self.assertIn(f"{node_ip(2)}:3363", self.tool("node", "ls"))
+        self.assertIn(f"{network.alias(2)}:3363", self.tool("node", "ls"))
         self.assertEqual(list(self.kubelet.bind("data-fencelock-2").glob("previous*")), [])
 
     def test_a_change_that_skipped_the_jobs_shows_in_the_status(self):
@@ -255,6 +262,19 @@ class Changes(Release):
         self.upgrade_parent()
         self.hold()
 
+    def test_the_cron_job_of_the_container_page(self):
+        def printed_by(job):
+            self.kubectl("create", "job", job, "--from=cronjob/report")
+            self.assertTrue(self.await_job(job), self.kubelet.logs())
+            return self.kubectl("logs", f"job/{job}")
+        image = images["registry.example/report:1"] = copy_programs(BIN, self.dir / "report")
+        shutil.copy("/usr/bin/printenv", image / "report")
+        self.upgrade()
+        self.kubectl("apply", "-f", "-", input=from_page("containers", r"(?s)```yaml\n(.*?)```"))
+        self.assertIn("FENCELOCK_TOKEN=", printed_by("alone"))
+        self.tool("acquire", "payout/report", "--lease", "1h", "--hold-session", self.dir / "lease")
+        self.assertNotIn("FENCELOCK_TOKEN=", printed_by("overlapping"))
+
     def test_larger_volumes(self):
         self.upgrade()
         self.hold()
@@ -279,6 +299,7 @@ class Changes(Release):
         self.refuse("would find no leader", config={"cluster": "other"})
         self.refuse("cannot enlarge the volumes.*must support resize", storage={"class": "rigid", "size": "5Gi"})
         self.kubelet.cut_power(1)
+        wait_for(lambda: len(self.kubelet.endpoints) == 2, "Kubernetes to notice", MACHINE_GRACE_SECONDS + PATIENCE)
         self.refuse("pre-upgrade hooks failed", "--timeout=10s", image="fencelock:mistyped")
         self.refuse("the machine of node 1 does not answer", image="fencelock:newer")
         self.change(lambda: self.upgrade(backup={"schedule": "@yearly"}), nodes=2)
@@ -342,10 +363,11 @@ class Changes(Release):
         def issue():
             path = f"/apis/cert-manager.io/v1/namespaces/{self.kubelet.namespace}/certificates/fencelock"
             certificate = wait_for(lambda: plane.call("GET", path), "the Certificate", patience=3 * PATIENCE)
+            names = ",".join(certificate["spec"]["dnsNames"]).replace(self.kubelet.namespace, "default")
+            tool("cert", "fencelock", "--host", names, cwd=self.dir)
             self.create_tls_secret(certificate["spec"]["secretName"], "fencelock")
         plane.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", CERTIFICATES)
         self.upgrade()
-        tool("cert", "fencelock", "--host", "fencelock", cwd=self.dir)
         at_once(lambda action: action(), [issue, lambda: self.upgrade(tls={"issuer": {"name": "ca"}})])
         self.use_tls()
         self.hold()
@@ -360,7 +382,7 @@ class EarlierCharts(Release):
     def upgrade_from(self, commit, with_lease=False):
         self.secure()
         del self.values["nodeTimeout"]
-        self.upgrade(chart=f"{released.source(commit)}/{CHART}", image=image_of(commit))
+        self.upgrade(chart=f"{released.source(commit)}/{CHART}", image=image_of(RELEASES[-1]))
         self.hold()
         if with_lease:
             self.tool("acquire", "leased", "--lease", "1h", "--hold-session", self.dir / "lease")
@@ -382,7 +404,7 @@ class EarlierCharts(Release):
 
     def test_volumes_that_were_lost_under_a_chart_without_jobs(self):
         del self.values["nodeTimeout"]
-        self.upgrade(chart=f"{released.source(WITHOUT_JOBS)}/{CHART}", image=image_of(WITHOUT_JOBS))
+        self.upgrade(chart=f"{released.source(WITHOUT_JOBS)}/{CHART}", image=image_of(RELEASES[-1]))
         self.lose_volumes(1, 2, 3)
         self.assertIn("restore.cluster=unknown", self.upgrade(image="fencelock:new", code=1))
         self.assert_no_cluster()
@@ -396,7 +418,7 @@ class EarlierCharts(Release):
         def upgrade():
             apply(f"{ROOT}/{CHART}", "fencelock:new")
             return self.await_job("fencelock-check"), self.await_job("fencelock-apply")
-        apply(f"{released.source(WITHOUT_JOBS)}/{CHART}", image_of(WITHOUT_JOBS))
+        apply(f"{released.source(WITHOUT_JOBS)}/{CHART}", image_of(RELEASES[-1]))
         self.hold()
         self.assertEqual(self.change(upgrade, restarts=(1, 2, 3)), (True, True))
         self.lose_volumes(1, 2, 3)
@@ -454,7 +476,8 @@ class Disasters(Release):
         for options, reason in ([], "--leases-ended"), (["--lease-ended"], "unknown option"):
             said = self.change(lambda: self.upgrade(restore={"cluster": cluster, "options": options}, code=1))
             self.assertRegex(said, f"(?s){reason}.*no node was stopped")
-        self.upgrade(restore={"cluster": cluster, "options": ["--leases-ended", "--old-ttl=10s"]})
+        options = from_page("kubernetes", r"--set-string restore.cluster=\w+(.*)")
+        self.upgrade("--set-string", f"restore.cluster={cluster}", *shlex.split(options))
         self.assertEqual(self.holder.wait(PATIENCE), 76)
         self.assertGreater(self.hold(), token)
         self.assertIn("leased", self.tool("ls"))
@@ -490,7 +513,7 @@ class Disasters(Release):
 
     def test_as_rendered_by_argo_cd(self):
         del self.values["nodeTimeout"]
-        self.assertEqual(self.sync(f"{released.source(WITHOUT_JOBS)}/{CHART}", image=image_of(WITHOUT_JOBS)), "")
+        self.assertEqual(self.sync(f"{released.source(WITHOUT_JOBS)}/{CHART}", image=image_of(RELEASES[-1])), "")
         token = self.hold()
         self.assertEqual(self.change(lambda: self.sync(nodes=5, image="fencelock:new"), nodes=5, restarts=(1, 2, 3)),
                          "")
@@ -513,8 +536,7 @@ def main():
         programs()
         from_conda("kubernetes-helm=3")
         os.execvp("unshare", ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", sys.executable, *sys.argv])
-    run("ip", "link", "set", "lo", "up")
-    run("ip", "route", "add", "local", POD_NETWORK, "dev", "lo")
+    network.create()
     os.umask(0o022)
     unittest.main(verbosity=2)
 
