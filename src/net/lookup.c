@@ -41,12 +41,34 @@ void fl_addresses_unref(struct fl_addresses *addresses)
     free(addresses);
 }
 
+static bool has_all(const struct fl_addresses *addresses, const struct fl_addresses *wanted)
+{
+    for (const struct addrinfo *w = wanted->first; w != NULL; w = w->ai_next) {
+        const struct addrinfo *a = addresses->first;
+
+        while (a != NULL && (a->ai_addrlen != w->ai_addrlen ||
+                             memcmp(a->ai_addr, w->ai_addr, w->ai_addrlen) != 0))
+            a = a->ai_next;
+        if (a == NULL)
+            return false;
+    }
+    return true;
+}
+
+static bool are_same(const struct fl_addresses *a, const struct fl_addresses *b)
+{
+    return a != NULL && b != NULL && has_all(a, b) && has_all(b, a);
+}
+
 /* --- The cache: the mutex is locked --- */
 
 /* Takes ownership of `addresses`. Keeps the old ones if the name servers are down. */
 static void finish_resolving(struct name *name, struct fl_addresses *addresses, int error)
 {
-    if (error == 0 || error == EAI_NONAME || error == EAI_NODATA) {
+    /* Name servers shuffle their answers, but callers try the addresses in turn. */
+    if (are_same(addresses, name->addresses)) {
+        fl_addresses_unref(addresses);
+    } else if (error == 0 || error == EAI_NONAME || error == EAI_NODATA) {
         fl_addresses_unref(name->addresses);
         name->addresses = addresses;
     }
@@ -194,6 +216,22 @@ struct fl_lookup *fl_lookup_begin(struct fl_loop *loop, const struct fl_address 
         return lookup;
     free(lookup);
     return NULL;
+}
+
+void fl_lookup_prepare(const char *endpoint)
+{
+    struct fl_address address;
+    struct sockaddr_storage numeric;
+    struct name *name;
+
+    if (fl_address_parse(endpoint, &address) < 0 || address.host[0] == '\0' ||
+        fl_address_numeric(&address, &numeric) == FL_OK)
+        return;
+    pthread_mutex_lock(&mutex);
+    name = name_of(&address);
+    if (name != NULL && name->addresses == NULL && name->error == 0 && !name->is_resolving)
+        start_resolving(name);
+    pthread_mutex_unlock(&mutex);
 }
 
 bool fl_lookup_is_cached(const struct fl_lookup *lookup)

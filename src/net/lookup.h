@@ -26,6 +26,8 @@ struct fl_lookup;
 /* Calls `done` on the loop's thread after the lookup. NULL: out of memory. */
 struct fl_lookup *fl_lookup_begin(struct fl_loop *loop, const struct fl_address *address,
                                   void (*done)(void *ctx), void *ctx);
+/* Fills the cache for "HOST:PORT" in the background, unless that was tried before. */
+void fl_lookup_prepare(const char *endpoint);
 /* Whether the cache has addresses. */
 bool fl_lookup_is_cached(const struct fl_lookup *lookup);
 /* Frees the lookup, and returns a reference to the latest addresses. NULL: there are none, and
