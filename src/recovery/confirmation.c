@@ -13,8 +13,8 @@
 #include "protocol/check_cluster.h"
 #include "rpc/channel.h"
 
-/* Leaves time for a second endpoint. */
-#define CONNECT_MS 700
+/* A slow cluster gets nearly the whole round. The rest lets the log name a silent endpoint. */
+#define CONNECT_MS (FL_IDENTITY_ROUND_MS - FL_IDENTITY_TICK_MS)
 
 /* To one cluster. */
 struct question {
