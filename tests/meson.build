@@ -72,6 +72,10 @@ gateway_bugs_lib = static_library('gateway-bugs', seeded.process(gateway_pure, g
 gateway_bugs_dep = declare_dependency(
     link_with: gateway_bugs_lib,
     dependencies: [node_bugs_dep, rpc_dep, proto_dep, fast_dep, openssl])
+failover_bugs_lib = static_library('failover-bugs', seeded.process(rpc_pure),
+    c_args: seeded_args,
+    dependencies: [base_dep, bugs_dep])
+failover_bugs_dep = declare_dependency(link_with: failover_bugs_lib, dependencies: [base_dep, bugs_dep])
 client_bugs_lib = static_library('client-bugs', seeded.process(client_sources),
     c_args: seeded_args,
     include_directories: public_inc,

@@ -1,5 +1,6 @@
+rpc_pure = files('failover.c', 'keepalive.c')
 # The part that libfencelock contains.
-rpc_client_lib = static_library('fencelock-rpc-client', files(
+rpc_client_lib = static_library('fencelock-rpc-client', rpc_pure, files(
     'channel.c',
     'channel_probe.c',
     'frame.c',

@@ -54,16 +54,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     return 0;
 }
 
-/* A server's settings, an answer and its trailers, as nghttp2 packs them. */
+/* A server's settings, and its answers to the probe and to a call, as nghttp2 packs them. */
 void fuzz_seeds(void)
 {
-    static const uint8_t settings[] = {0, 0, 0, 4, 0, 0, 0, 0, 0},
-                         data[] = {0, 0, 7, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 2, 8, 1};
+    static const uint8_t settings[] = {0, 0, 0, 4, 0, 0, 0, 0, 0};
     const nghttp2_nv headers[] = {fl_h2_header(":status", "200", 3),
                                   fl_h2_header("content-type", "application/grpc", 16)};
     const nghttp2_nv trailers[] = {fl_h2_header("grpc-status", "14", 2),
                                    fl_h2_header("grpc-message", "not%20now", 9),
                                    fl_h2_header("fencelock-reason", "NO_LEADER", 9)};
+    const nghttp2_nv success = fl_h2_header("grpc-status", "0", 1);
     const struct {
         const nghttp2_nv *headers;
         size_t n;
@@ -76,16 +76,22 @@ void fuzz_seeds(void)
 
     FL_REQUIRE(nghttp2_hd_deflate_new(&deflater, 4096) == 0);
     fuzz_put_piece(&input, settings, sizeof settings);
-    for (size_t i = 0; i < FL_ARRAY_LEN(blocks); i++) {
-        uint8_t frame[256] = {0, 0, 0, NGHTTP2_HEADERS, blocks[i].flags, 0, 0, 0, 1};
-        ssize_t n = nghttp2_hd_deflate_hd(deflater, frame + 9, sizeof frame - 9, blocks[i].headers,
-                                          blocks[i].n);
+    for (uint8_t stream = 1; stream <= 3; stream += 2) {
+        const uint8_t data[] = {0, 0, 7, 0, 0, 0, 0, 0, stream, 0, 0, 0, 0, 2, 8, 1};
 
-        FL_REQUIRE(n > 0 && n < 247);
-        frame[2] = (uint8_t)n;
-        fuzz_put_piece(&input, frame, (size_t)n + 9);
-        if (i == 0)
-            fuzz_put_piece(&input, data, sizeof data);
+        for (size_t i = 0; i < FL_ARRAY_LEN(blocks); i++) {
+            uint8_t frame[256] = {0, 0, 0, NGHTTP2_HEADERS, blocks[i].flags, 0, 0, 0, stream};
+            bool is_probe_end = stream == 1 && i == 1;
+            ssize_t n = nghttp2_hd_deflate_hd(deflater, frame + 9, sizeof frame - 9,
+                                              is_probe_end ? &success : blocks[i].headers,
+                                              is_probe_end ? 1 : blocks[i].n);
+
+            FL_REQUIRE(n > 0 && n < 247);
+            frame[2] = (uint8_t)n;
+            fuzz_put_piece(&input, frame, (size_t)n + 9);
+            if (i == 0)
+                fuzz_put_piece(&input, data, sizeof data);
+        }
     }
     nghttp2_hd_deflate_del(deflater);
     fuzz_seed_buf(&input);

@@ -170,6 +170,12 @@ void fl_conn_start_at_address(struct fl_conn *c, unsigned nth)
     (void)c, (void)nth;
 }
 
+bool fl_conn_has_connected(const struct fl_conn *c)
+{
+    (void)c;
+    return true;
+}
+
 void fl_conn_set_read_max(struct fl_conn *c, size_t bytes)
 {
     (void)c, (void)bytes;

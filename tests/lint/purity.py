@@ -65,7 +65,7 @@ def complaints(archive, below, allowed, files=(), borders=()):
 
 
 def archive_of(layer):
-    name = f"{layer}-pure" if layer in ("client", "gateway") else layer
+    name = {"client": "client-pure", "gateway": "gateway-pure", "rpc": "rpc-client"}.get(layer, layer)
     return os.path.join(BUILD, "src", layer, f"libfencelock-{name}.a")
 
 
@@ -90,7 +90,7 @@ class Purity(unittest.TestCase):
 
     def test_the_pure_files_of_other_layers_ask_for_nothing(self):
         layers = [name for name in self.rules.sections() if "pure_files" in self.rules[name]]
-        self.assertEqual(layers, ["raft", "gateway", "client"])
+        self.assertEqual(layers, ["raft", "rpc", "gateway", "client"])
         for layer in layers:
             rules = self.rules[layer]
             files = pure_sources(self.rules, layer)

@@ -35,6 +35,9 @@ class Proxy:
         self.disconnect()
         self.is_cut = self.holds_requests = self.holds_answers = False
 
+    def is_in_use(self):
+        return any(client.fileno() >= 0 for client, _ in self.pairs)
+
     def freeze(self):
         """The current connections stay open, and lose all their data."""
         self.frozen.update(self.pairs)

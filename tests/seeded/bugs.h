@@ -295,6 +295,16 @@
     X(CLIENT_WAIT_STAYS, "a wait stays at a silent cluster that has lost its name")                \
     X(CLIENT_WITHDRAWAL_FOLLOWS, "the end of a lease's request hits the next one (L7)")            \
     X(CLIENT_WALL_CLOCK, "the lease is counted on the wall clock (T8, C50)")                       \
+    X(FAILOVER_SAME_ORDER, "the clients of a lost zone all meet at one gateway (D1)")              \
+    X(FAILOVER_ONE_AT_A_TIME, "two silent gateways stop a healthy job (D2, V12)")                  \
+    X(FAILOVER_WITHOUT_BRAKE, "stalled gateways get a storm of handshakes (D3)")                   \
+    X(FAILOVER_NEVER_SLOWS, "a long outage costs four attempts a second (D3)")                     \
+    X(FAILOVER_IGNORES_HEALTH, "a gateway that is cut off wins the race (D4, V12)")                \
+    X(FAILOVER_DEMANDS_LEADER, "a status waits for a leader (D4)")                                 \
+    X(FAILOVER_KEEPS_SILENT, "calls stay at a silent gateway after a race (D5, V12)")              \
+    X(FAILOVER_FORGETS_SLOW, "a link that was only slow is not used again (D5)")                   \
+    X(FAILOVER_HURRIES_ORDER, "a call that cannot be repeated ends after a short silence")         \
+    X(FAILOVER_TRUSTS_WINNER, "a client stays at a gateway that was just cut off (D6)")            \
     X(HOLD_WAIT_STARTS_AGAIN, "each request gets the whole wait (H2)")                             \
     X(HOLD_WAIT_ENDS_WITH_SESSION, "a wait fails when its session expires (H2)")                   \
     X(HOLD_QUEUES_TWICE, "a newest-only wait joins a second queue (H3)")                           \

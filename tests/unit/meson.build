@@ -54,6 +54,7 @@ told_tests = [
         [core_bugs_dep, raft_dep, declare_dependency(compile_args: seeded_args)]],
     ['identity', ['identity'], [], [identity_bugs_dep]],
     ['recovery', ['succession'], [], [identity_bugs_dep, recovery_dep]],
+    ['rpc', ['rpc_failover'], [], [failover_bugs_dep]],
     ['core', ['core_rights'], [], [core_bugs_dep]],
     ['node', ['node_fast', 'node_leases', 'node_quotas', 'node_rights', 'node_stories'], ['node/node_rig.c'], [node_bugs_dep]],
     ['node', ['node_traffic'], [], [node_bugs_dep]],

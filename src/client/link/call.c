@@ -190,6 +190,16 @@ static enum fl_route_kind kind_of(const struct fl_client_call *call)
     return call->is_sent_once ? FL_ROUTE_CALL_ONCE : FL_ROUTE_CALL;
 }
 
+static bool needs_leader(const struct fl_client_call *call)
+{
+    const ProtobufCMessageDescriptor *type = call->request->descriptor;
+
+    if (type == &fencelock__v1__describe_request__descriptor)
+        return !((const Fencelock__V1__DescribeRequest *)call->request)->stale_ok;
+    return type != &fencelock__v1__status_request__descriptor &&
+           type != &fencelock__v1__get_fast_tier_request__descriptor;
+}
+
 void fl_call__start(struct fl_service *service, struct fl_client_call *call)
 {
     if (fl_call__try_start(service, call) < 0)
@@ -209,7 +219,10 @@ int fl_call__try_start(struct fl_service *service, struct fl_client_call *call)
         .on_message = on_message,
         .on_done = on_done,
         .reads_table = call->reads_table,
+        .needs_leader = needs_leader(call),
         .is_repeatable = !is_admin && !call->is_sent_once && !call->has_one_attempt};
+    if (call->handler.is_repeatable && call->on_response == NULL)
+        call->handler.probe_ms = FL_CALL_PROBE_MS;
     call->last_error = fl_error_none;
     call->route = (struct fl_client_route){.kind = kind_of(call),
                                            .name = text_in(call->request, "name"),

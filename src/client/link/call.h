@@ -4,6 +4,10 @@
 
 #include "client/link/cluster.h"
 
+/* A gateway may answer a probe or another call, and then go silent. A call that is safe to repeat
+ * must notice that well within its timeout. */
+#define FL_CALL_PROBE_MS 1000
+
 struct fl_client_call {
     /* The owner sets these, and the rest to zero. */
     struct fl_cluster *cluster; /* NULL: the home of the request's name, else the configured one */

@@ -270,7 +270,7 @@ static void prepare_acquire(struct fl_client_call *call)
     c->acquire.message.wait_ms = until_ms > c->sent_ms ? (uint32_t)(until_ms - c->sent_ms) : 0;
     c->acquire.message.resume = call->may_have_arrived && fl_hold_queues_once(c->hold);
     c->breach = call->last_error;
-    call->handler.probe_ms = c->acquire.message.wait_ms != 0 ? WAIT_PROBE_MS : 0;
+    call->handler.probe_ms = c->acquire.message.wait_ms != 0 ? WAIT_PROBE_MS : FL_CALL_PROBE_MS;
     call->handler.is_repeatable = !fl_hold_queues_once(c->hold);
     call->route.name = NULL; /* the hold follows the name */
 }

@@ -34,8 +34,8 @@ struct app_config {
 };
 
 struct app_counts {
-    uint64_t sessions, ended /* ended by others */, asked, granted, refused, lost, released, probes,
-        switches /* from silent gateways */;
+    uint64_t sessions, ended /* ended by others */, asked, granted, refused, lost, released,
+        failed /* releases and extensions */, probes, switches /* from silent gateways */;
 };
 
 /* Observes the session of one of the client's clusters. */
@@ -75,6 +75,7 @@ struct app_worker {
     bool has_written;     /* so it releases next */
     bool repeats;    /* an earlier hold has used the ID of its lease, and may have cancelled it */
     bool may_repeat; /* its lease has a given ID, and was not released */
+    bool is_extending;
     uint64_t extended_us;
     uint32_t extension_ms;
 };
@@ -118,6 +119,7 @@ struct gateway_host *app_gateway(const struct app *app);
 /* For scripted applications. */
 void app_ask(struct app *app, unsigned worker, unsigned name, int mode, uint32_t wait_ms);
 void app_ask_for_lease(struct app *app, unsigned name, uint32_t wait_ms, bool newest_only);
+void app_extend_lease(struct app *app);
 void app_give_back(struct app *app, unsigned worker);
 void app_release_in_background(struct app *app, unsigned worker);
 void app_write(struct app *app, unsigned worker);

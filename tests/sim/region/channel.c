@@ -1,32 +1,42 @@
-/* The functions of rpc/channel.h on the simulated network. Each call has a connection of its own,
- * to the endpoint that the channel is connected with. */
+/* The functions of rpc/channel.h on the simulated network. The real rpc/failover.h makes all
+ * decisions. A link has one simulated connection for its probes, and one for each of its calls. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
-#include "base/hash.h"
 #include "fake_system.h"
 #include "gateway_host.h"
 #include "rpc/channel.h"
+#include "rpc/failover.h"
 
-#define ENDPOINTS_MAX      16
-#define CONNECT_TIMEOUT_MS 2000
-#define BACKOFF_MS_MAX     400
+#define ENDPOINTS_MAX 16
+/* Linux repeats a lost SYN after this time. */
+#define SYN_AGAIN_MS 1000
+
+#define BROKEN "the connection broke"
 
 struct fl_rpc_channel {
     struct fl_loop *loop;
     struct fl_rpc_channel_config config;
     struct gateway_host *hosts[ENDPOINTS_MAX];
-    unsigned n, at, n_failed;
-    struct gateway_host *connected;     /* NULL: none */
-    uint64_t life;                      /* of that process */
-    uint64_t connection, n_connections; /* numbers them */
-    struct fl_timer dial;
-    enum { DIAL_NONE, DIAL_DUE, DIAL_UNANSWERED } dialling;
-    struct fl_list calls;
+    struct fl_failover failover;
+    struct fl_timer tick;
+    struct fl_list waiting;
     bool is_freed;
+};
+
+struct link {
+    struct fl_failover_link failover;
+    struct fl_rpc_channel *channel;
+    struct gateway_host *host;
+    uint64_t life;         /* of that process */
+    struct conn *conn;     /* NULL: TCP has not connected, or the connection has ended */
+    struct fl_timer timer; /* for the next SYN, or for its end */
+    const char *why;       /* it ends; NULL: it does not */
+    struct fl_list calls;
+    struct fl_rpc_client_call *prober; /* waits for on_alive; NULL: none */
 };
 
 struct fl_rpc_client_call {
@@ -35,19 +45,38 @@ struct fl_rpc_client_call {
     const char *path;
     const struct fl_rpc_call_handler *handler;
     void *ctx;
-    struct gateway_host *host; /* NULL: it waits for a connection */
-    struct conn *conn;         /* NULL: none */
-    uint64_t connection;
+    struct link *on;   /* NULL: it waits for a connection */
+    struct conn *conn; /* NULL: none */
+    uint64_t first_turn;
     struct fl_buf unsent; /* a word, and its data as a string */
-    struct fl_timer deadline, probe;
+    struct fl_timer deadline;
     struct gateway_host_headers headers;
-    bool waits_for_ready, has_new_headers, is_at_stranger, is_probed;
-    bool holds_back; /* `unsent`, until the server has answered: see `probes_first` */
+    bool waits_for_ready, has_new_headers, is_at_stranger;
 };
 
 static struct process *process_of(const struct fl_rpc_channel *channel)
 {
     return channel->loop->process;
+}
+
+static uint64_t now_of(const struct fl_rpc_channel *channel)
+{
+    return fl_loop_now_ms(channel->loop);
+}
+
+static struct fl_rpc_channel *channel_of(const struct fl_failover *failover)
+{
+    return FL_CONTAINER_OF(failover, struct fl_rpc_channel, failover);
+}
+
+static struct link *link_of(const struct fl_failover_link *failover)
+{
+    return FL_CONTAINER_OF(failover, struct link, failover);
+}
+
+static struct fl_rpc_client_call *call_at(struct fl_list *at)
+{
+    return FL_CONTAINER_OF(at, struct fl_rpc_client_call, link);
 }
 
 static void report_state(const struct fl_rpc_channel *channel, int error,
@@ -65,14 +94,23 @@ static bool is_connected(const struct fl_rpc_client_call *call)
     return call->conn != NULL && process_of(call->channel)->is_up;
 }
 
+static void close_if_drained(struct link *link)
+{
+    if (link->failover.role == FL_FAILOVER_LEFT && fl_list_is_empty(&link->calls))
+        fl_failover_close(&link->channel->failover, &link->failover, "drained");
+}
+
 static void finish(struct fl_rpc_client_call *call, const struct fl_rpc_status *status)
 {
     fl_list_remove(&call->link);
     fl_timer_clear(call->channel->loop, &call->deadline);
-    fl_timer_clear(call->channel->loop, &call->probe);
+    if (call->on != NULL && call->on->prober == call)
+        call->on->prober = NULL;
+    if (call->on != NULL)
+        close_if_drained(call->on);
     if (is_connected(call))
         conn_close(call->conn, process_of(call->channel));
-    call->handler->on_done(call, call->ctx, status, call->host != NULL);
+    call->handler->on_done(call, call->ctx, status, call->on != NULL);
     fl_buf_deinit(&call->unsent);
     free(call);
 }
@@ -86,20 +124,10 @@ static void fail(struct fl_rpc_client_call *call, enum fl_rpc_code code, const c
     finish(call, &(struct fl_rpc_status){.code = code, .message = why});
 }
 
-static void fail_calls(struct fl_rpc_channel *channel,
-                       bool (*is_chosen)(const struct fl_rpc_client_call *), enum fl_rpc_code code,
-                       const char *why)
+static void fail_calls(struct fl_list *calls, enum fl_rpc_code code, const char *why)
 {
-    struct fl_list chosen, *at;
-
-    fl_list_init(&chosen);
-    FL_LIST_EACH(link, &channel->calls)
-    {
-        if (is_chosen == NULL || is_chosen(FL_CONTAINER_OF(link, struct fl_rpc_client_call, link)))
-            fl_list_move(&chosen, link);
-    }
-    while ((at = fl_list_first(&chosen)) != NULL) /* a handler may cancel other calls */
-        fail(FL_CONTAINER_OF(at, struct fl_rpc_client_call, link), code, why);
+    while (!fl_list_is_empty(calls)) /* a handler may cancel other calls */
+        fail(call_at(calls->next), code, why);
 }
 
 static void on_deadline(struct fl_timer *timer, uint64_t now_ms)
@@ -116,33 +144,17 @@ void fl_rpc_client_call_cancel(struct fl_rpc_client_call *call)
     finish(call, &(struct fl_rpc_status){.code = FL_RPC_CANCELLED, .message = "cancelled"});
 }
 
-/* --- Probes: only of calls with `probe_ms` --- */
-
-static void probe_later(struct fl_rpc_client_call *call)
-{
-    struct fl_loop *loop = call->channel->loop;
-
-    call->is_probed = false;
-    (void)fl_timer_set(loop, &call->probe, fl_loop_now_ms(loop) + call->handler->probe_ms);
-}
-
-static void on_probe_due(struct fl_timer *timer, uint64_t now_ms)
-{
-    struct fl_rpc_client_call *call = FL_CONTAINER_OF(timer, struct fl_rpc_client_call, probe);
-
-    if (call->is_probed) {
-        fl_rpc_client_call_leave_endpoint(call);
-        fail(call, FL_RPC_UNAVAILABLE, "the server does not answer");
-        return;
-    }
-    call->is_probed = true;
-    fl_rpc_client_call_probe(call);
-    (void)fl_timer_set(call->channel->loop, timer, now_ms + CONNECT_TIMEOUT_MS);
-}
-
 /* --- Responses --- */
 
-static void send_unsent(struct fl_rpc_client_call *call);
+static void note_alive(struct link *link, bool is_message)
+{
+    struct fl_rpc_client_call *prober = link->prober;
+
+    link->prober = NULL;
+    if (prober != NULL)
+        prober->handler->on_alive(prober, prober->ctx);
+    fl_failover_heard(&link->channel->failover, now_of(link->channel), &link->failover, is_message);
+}
 
 static void check_cluster(struct fl_rpc_client_call *call)
 {
@@ -175,17 +187,8 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
     fake_system_enter(process_of(call->channel));
     if (data == NULL) {
         call->conn = NULL;
-        report_state(call->channel, FL_E_UNREACHABLE, call->host, "the connection broke");
-        fail(call, FL_RPC_UNAVAILABLE, "the connection broke");
-        return;
-    }
-    if (bytes[0] == RPC_PROBE) {
-        if (call->holds_back)
-            send_unsent(call);
-        if (call->is_probed)
-            probe_later(call);
-        else
-            call->handler->on_alive(call, call->ctx);
+        report_state(call->channel, FL_E_UNREACHABLE, call->on->host, BROKEN);
+        fail(call, FL_RPC_UNAVAILABLE, BROKEN);
         return;
     }
     if (bytes[0] == RPC_HEADERS) {
@@ -199,6 +202,7 @@ static void hear(void *ctx, struct conn *conn, const void *data, size_t len)
     if (call->has_new_headers && status.code != FL_RPC_UNAVAILABLE)
         check_cluster(call);
     call->has_new_headers = false;
+    note_alive(call->on, bytes[0] == RPC_MESSAGE);
     if (is_of_stranger(call, bytes[0], &status))
         fail(call, FL_RPC_UNAVAILABLE, "the endpoint belongs to another cluster");
     else if (bytes[0] == RPC_STATUS)
@@ -213,7 +217,6 @@ static void send_unsent(struct fl_rpc_client_call *call)
 {
     struct fl_reader unsent = fl_reader_from(call->unsent.data, call->unsent.len);
 
-    call->holds_back = false;
     while (fl_reader_left(&unsent) != 0) {
         enum rpc_word word = fl_reader_u8(&unsent);
         struct fl_str data = fl_reader_str(&unsent, SIZE_MAX);
@@ -222,30 +225,29 @@ static void send_unsent(struct fl_rpc_client_call *call)
     }
 }
 
-static void start_call(struct fl_rpc_client_call *call)
+static void start_call(struct fl_rpc_client_call *call, struct link *link)
 {
     struct fl_rpc_channel *channel = call->channel;
     uint64_t instance = channel->config.expected_cluster != NULL && !call->handler->reads_table
                             ? channel->config.expected_cluster(channel->config.ctx)
                             : 0;
 
-    call->host = channel->connected;
-    call->connection = channel->connection;
-    call->conn = gateway_host_call_cluster(call->host, process_of(channel), hear, call, call->path,
+    call->on = link;
+    fl_list_move(&link->calls, &call->link);
+    fl_failover_call_started(&channel->failover, now_of(channel), &link->failover,
+                             call->handler->probe_ms);
+    if (call->handler->on_alive != NULL)
+        call->handler->on_alive(call, call->ctx);
+    if (link->host->process.life != link->life)
+        return; /* the link has yet to learn that its gateway has died */
+    call->conn = gateway_host_call_cluster(link->host, process_of(channel), hear, call, call->path,
                                            instance);
-    if (call->handler->probe_ms != 0)
-        probe_later(call);
-    if (call->handler->probes_first) {
-        fl_rpc_client_call_probe(call);
-        call->holds_back = true;
-    } else {
-        send_unsent(call);
-    }
+    send_unsent(call);
 }
 
 static void say(struct fl_rpc_client_call *call, enum rpc_word word, const void *data, size_t len)
 {
-    if (call->conn != NULL && !call->holds_back) {
+    if (call->conn != NULL) {
         gateway_host_say(call->conn, process_of(call->channel), word, data, len);
         return;
     }
@@ -265,94 +267,200 @@ void fl_rpc_client_call_half_close(struct fl_rpc_client_call *call)
     say(call, RPC_HALF_CLOSE, "", 0);
 }
 
-void fl_rpc_client_call_probe(struct fl_rpc_client_call *call)
+/* --- Links --- */
+
+static void remove_link(struct link *link, enum fl_rpc_code code, const char *why)
 {
-    say(call, RPC_PROBE, "", 0);
+    struct process *process = process_of(link->channel);
+
+    if (link->conn != NULL && process->is_up)
+        conn_abort(link->conn, process);
+    link->conn = NULL;
+    fail_calls(&link->calls, code, why);
+    fl_timer_clear(link->channel->loop, &link->timer);
+    free(link);
 }
 
-/* --- Connections --- */
-
-static void dial_in(struct fl_rpc_channel *channel, uint64_t ms)
+static void fail_unreachable_calls(struct fl_rpc_channel *channel, const char *why)
 {
-    channel->dialling = DIAL_DUE;
-    (void)fl_timer_set(channel->loop, &channel->dial, fl_loop_now_ms(channel->loop) + ms);
-}
+    uint64_t turn = fl_failover_first_open_turn(&channel->failover);
+    struct fl_list failed;
 
-static bool is_unsent(const struct fl_rpc_client_call *call)
-{
-    return call->host == NULL;
-}
-
-static bool is_sent(const struct fl_rpc_client_call *call)
-{
-    return !is_unsent(call);
-}
-
-static bool needs_connection_now(const struct fl_rpc_client_call *call)
-{
-    return is_unsent(call) && !call->waits_for_ready;
-}
-
-static void dial_next(struct fl_rpc_channel *channel, const struct gateway_host *host,
-                      const char *why)
-{
-    bool has_tried_all = ++channel->n_failed % channel->n == 0;
-
-    channel->at = (channel->at + 1) % channel->n;
-    dial_in(channel, has_tried_all ? timeline_between(host->process.time, 50, BACKOFF_MS_MAX) : 1);
-    report_state(channel, FL_E_UNREACHABLE, host, why);
-    if (has_tried_all)
-        fail_calls(channel, needs_connection_now, FL_RPC_UNAVAILABLE, why);
-}
-
-static bool has_unsent_calls(const struct fl_rpc_channel *channel)
-{
-    FL_LIST_EACH(link, &channel->calls)
+    fl_list_init(&failed);
+    FL_LIST_EACH(at, &channel->waiting)
     {
-        if (is_unsent(FL_CONTAINER_OF(link, struct fl_rpc_client_call, link)))
+        if (!call_at(at)->waits_for_ready &&
+            turn >= call_at(at)->first_turn + channel->failover.n_endpoints)
+            fl_list_move(&failed, at);
+    }
+    fail_calls(&failed, FL_RPC_UNAVAILABLE, why);
+}
+
+static void end_link(struct link *link, const char *why)
+{
+    struct fl_rpc_channel *channel = link->channel;
+
+    if (fl_failover_closed(&channel->failover, now_of(channel), &link->failover))
+        report_state(channel, FL_E_UNREACHABLE, link->host, why);
+    remove_link(link, FL_RPC_UNAVAILABLE, why);
+    fail_unreachable_calls(channel, why);
+}
+
+static void close_link(struct fl_failover_link *failover, const char *why)
+{
+    struct link *link = link_of(failover);
+
+    link->why = why;
+    (void)fl_timer_set(link->channel->loop, &link->timer, now_of(link->channel));
+}
+
+/* Its calls end by themselves, after the data that is on its way to them. */
+static void link_broke(struct link *link)
+{
+    link->conn = NULL;
+    fl_failover_leave(&link->channel->failover, &link->failover);
+    FL_LIST_EACH(at, &link->calls)
+    {
+        if (call_at(at)->conn == NULL)
+            fl_failover_close(&link->channel->failover, &link->failover, BROKEN);
+    }
+    if (fl_list_is_empty(&link->calls))
+        fl_failover_close(&link->channel->failover, &link->failover, BROKEN);
+}
+
+static void hear_health(void *ctx, struct conn *conn, const void *data, size_t len)
+{
+    struct link *link = ctx;
+    struct fl_rpc_channel *channel = link->channel;
+
+    (void)conn, (void)len;
+    fake_system_enter(process_of(channel));
+    if (data == NULL) {
+        link_broke(link);
+        return;
+    }
+    note_alive(link, false);
+    fl_failover_probe_answered(&channel->failover, now_of(channel), &link->failover,
+                               *(const bool *)data);
+}
+
+/* The kernel of a frozen gateway accepts connections, too. */
+static void on_link_timer(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct link *link = FL_CONTAINER_OF(timer, struct link, timer);
+    struct fl_rpc_channel *channel = link->channel;
+    struct gateway_host *host = link->host;
+    unsigned ours = process_of(channel)->number, theirs = host->process.number;
+    uint64_t give_up_ms = link->failover.dialled_ms + link->failover.timeout_ms;
+
+    if (link->why != NULL) {
+        end_link(link, link->why);
+    } else if (now_ms >= give_up_ms) {
+        end_link(link, "no answer");
+    } else if (host->net->cut[ours][theirs] || host->net->cut[theirs][ours]) {
+        (void)fl_timer_set(channel->loop, timer,
+                           now_ms + SYN_AGAIN_MS < give_up_ms ? now_ms + SYN_AGAIN_MS : give_up_ms);
+    } else if (!host->process.is_up) {
+        end_link(link, GATEWAY_HOST_REFUSED);
+    } else {
+        link->life = host->process.life;
+        link->conn = gateway_host_connect(host, process_of(channel), hear_health, link);
+        fl_failover_opened(&channel->failover, now_ms, &link->failover);
+    }
+}
+
+static struct fl_failover_link *dial(struct fl_failover *failover, unsigned endpoint, unsigned nth,
+                                     unsigned timeout_ms)
+{
+    struct fl_rpc_channel *channel = channel_of(failover);
+    struct process *process = process_of(channel);
+    struct link *link = fl_xalloc(sizeof *link);
+
+    (void)nth, (void)timeout_ms;
+    *link = (struct link){.channel = channel,
+                          .host = channel->hosts[endpoint],
+                          .timer = FL_TIMER_INIT(on_link_timer)};
+    fl_list_init(&link->calls);
+    timeline_tell(process->time, "%s dials %s", process->name, link->host->process.name);
+    (void)fl_timer_set(channel->loop, &link->timer,
+                       now_of(channel) + 2 * process->net->delay_us / MS);
+    return &link->failover;
+}
+
+static void probe_link(struct fl_failover_link *failover)
+{
+    struct link *link = link_of(failover);
+
+    if (link->conn != NULL)
+        conn_send(link->conn, process_of(link->channel), "?", 1);
+}
+
+static void use_link(struct fl_failover_link *failover)
+{
+    struct link *link = link_of(failover);
+
+    report_state(link->channel, FL_OK, link->host, "");
+    FL_LIST_EACH(at, &link->channel->waiting)
+    {
+        start_call(call_at(at), link);
+    }
+}
+
+static void set_timer(struct fl_failover *failover, uint64_t at_ms)
+{
+    (void)fl_timer_set(channel_of(failover)->loop, &channel_of(failover)->tick, at_ms);
+}
+
+static void on_tick(struct fl_timer *timer, uint64_t now_ms)
+{
+    fl_failover_tick(&FL_CONTAINER_OF(timer, struct fl_rpc_channel, tick)->failover, now_ms);
+}
+
+static bool has_waiting_calls(const struct fl_failover *failover)
+{
+    return !fl_list_is_empty(&channel_of(failover)->waiting);
+}
+
+static bool takes_any_gateway(const struct fl_failover *failover)
+{
+    FL_LIST_EACH(at, &channel_of(failover)->waiting)
+    {
+        if (!call_at(at)->handler->needs_leader)
             return true;
     }
     return false;
 }
 
-static void connect_to(struct fl_rpc_channel *channel, struct gateway_host *host,
-                       uint64_t connection)
+static struct fl_open_calls open_calls(const struct fl_failover_link *failover)
 {
-    channel->connection = connection;
-    channel->connected = host;
-    channel->life = host->process.life;
-    channel->n_failed = 0;
-    FL_LIST_EACH(link, &channel->calls)
+    struct fl_open_calls calls = {0};
+
+    FL_LIST_EACH(at, &link_of(failover)->calls)
     {
-        if (is_unsent(FL_CONTAINER_OF(link, struct fl_rpc_client_call, link)))
-            start_call(FL_CONTAINER_OF(link, struct fl_rpc_client_call, link));
+        fl_open_calls_add(&calls, call_at(at)->handler->probe_ms,
+                          call_at(at)->handler->is_repeatable);
     }
-    report_state(channel, FL_OK, host, "");
+    return calls;
 }
 
-static void on_dial(struct fl_timer *timer, uint64_t now_ms)
+static bool is_accepted(const struct fl_failover_link *failover)
 {
-    struct fl_rpc_channel *channel = FL_CONTAINER_OF(timer, struct fl_rpc_channel, dial);
-    struct gateway_host *host = channel->hosts[channel->at];
-    unsigned ours = process_of(channel)->number, theirs = host->process.number;
-    unsigned timeout_ms = channel->config.connect_timeout_ms;
-    bool is_overdue = channel->dialling == DIAL_UNANSWERED;
-
-    (void)now_ms;
-    channel->dialling = DIAL_NONE;
-    if (!is_overdue && !has_unsent_calls(channel))
-        return;
-    if (is_overdue) {
-        dial_next(channel, host, "no answer");
-    } else if (host->net->cut[ours][theirs] || host->net->cut[theirs][ours]) {
-        dial_in(channel, timeout_ms != 0 ? timeout_ms : CONNECT_TIMEOUT_MS);
-        channel->dialling = DIAL_UNANSWERED;
-    } else if (!host->process.is_up) {
-        dial_next(channel, host, GATEWAY_HOST_REFUSED);
-    } else {
-        connect_to(channel, host, ++channel->n_connections);
-    }
+    return link_of(failover)->conn != NULL;
 }
+
+static const struct fl_failover_effects failover_effects = {
+    .dial = dial,
+    .probe = probe_link,
+    .close = close_link,
+    .use = use_link,
+    .set_timer = set_timer,
+    .has_waiting_calls = has_waiting_calls,
+    .takes_any_gateway = takes_any_gateway,
+    .open_calls = open_calls,
+    .is_accepted = is_accepted,
+};
+
+/* --- Calls and their links --- */
 
 struct fl_rpc_client_call *fl_rpc_channel_call(struct fl_rpc_channel *channel, const char *path,
                                                unsigned deadline_ms, bool wait_for_ready,
@@ -363,72 +471,65 @@ struct fl_rpc_client_call *fl_rpc_channel_call(struct fl_rpc_channel *channel, c
     if (channel->is_freed)
         return NULL;
     call = fl_xalloc(sizeof *call);
-    *call = (struct fl_rpc_client_call){.channel = channel,
-                                        .path = path,
-                                        .handler = handler,
-                                        .ctx = ctx,
-                                        .deadline = FL_TIMER_INIT(on_deadline),
-                                        .probe = FL_TIMER_INIT(on_probe_due),
-                                        .waits_for_ready = wait_for_ready};
-    fl_list_append(&channel->calls, &call->link);
+    *call =
+        (struct fl_rpc_client_call){.channel = channel,
+                                    .path = path,
+                                    .handler = handler,
+                                    .ctx = ctx,
+                                    .deadline = FL_TIMER_INIT(on_deadline),
+                                    .first_turn = fl_failover_first_open_turn(&channel->failover),
+                                    .waits_for_ready = wait_for_ready};
+    fl_list_append(&channel->waiting, &call->link);
     if (deadline_ms != 0)
         (void)fl_timer_set(channel->loop, &call->deadline,
                            fl_loop_now_ms(channel->loop) + deadline_ms);
-    if (channel->connected != NULL && channel->connected->process.life != channel->life)
-        channel->connected = NULL;
-    if (channel->connected != NULL)
-        start_call(call);
-    else if (channel->dialling == DIAL_NONE)
-        dial_in(channel, 0);
+    if (channel->failover.current != NULL)
+        start_call(call, link_of(channel->failover.current));
+    else
+        fl_failover_connect(&channel->failover, now_of(channel));
     return call;
 }
 
-static void leave_endpoint(struct fl_rpc_channel *channel)
+void fl_rpc_client_call_probe(struct fl_rpc_client_call *call)
 {
-    channel->connected = NULL;
-    channel->at = (channel->at + 1) % channel->n;
-}
-
-static bool is_left(const struct fl_rpc_client_call *call)
-{
-    return is_sent(call) &&
-           (call->channel->connected == NULL || call->connection != call->channel->connection);
+    call->on->prober = call;
+    probe_link(&call->on->failover);
 }
 
 bool fl_rpc_client_call_leave_endpoint(struct fl_rpc_client_call *call)
 {
-    if (is_sent(call) && !is_left(call))
-        leave_endpoint(call->channel);
-    return is_sent(call);
+    if (call->on == NULL)
+        return false;
+    fl_failover_leave(&call->channel->failover, &call->on->failover);
+    close_if_drained(call->on);
+    return true;
 }
 
 void fl_rpc_client_call_return_to_endpoint(struct fl_rpc_client_call *call)
 {
-    if (call->host->process.is_up)
-        connect_to(call->channel, call->host, call->connection);
+    struct fl_failover_link *before = call->channel->failover.current;
+
+    if (call->on->conn != NULL)
+        fl_failover_return(&call->channel->failover, now_of(call->channel), &call->on->failover);
+    if (before != NULL)
+        close_if_drained(link_of(before));
 }
 
 const char *fl_rpc_channel_endpoint(const struct fl_rpc_channel *channel)
 {
-    return channel->connected != NULL ? channel->connected->address : NULL;
+    const struct fl_failover_link *current = channel->failover.current;
+
+    return current != NULL ? link_of(current)->host->address : NULL;
 }
 
 void fl_rpc_channel_close_left(struct fl_rpc_channel *channel, const char *why)
 {
-    fail_calls(channel, is_left, FL_RPC_UNAVAILABLE, why);
+    fl_failover_close_left(&channel->failover, why);
 }
 
 void fl_rpc_channel_switch_endpoint(struct fl_rpc_channel *channel, const char *why)
 {
-    const struct gateway_host *host = channel->hosts[channel->at];
-
-    if (channel->dialling == DIAL_UNANSWERED) {
-        dial_next(channel, host, why);
-    } else if (channel->connected != NULL) {
-        leave_endpoint(channel);
-        report_state(channel, FL_E_CLOSED, host, why);
-    }
-    fail_calls(channel, is_sent, FL_RPC_UNAVAILABLE, why);
+    fl_failover_switch(&channel->failover, why);
 }
 
 /* --- Life --- */
@@ -436,22 +537,23 @@ void fl_rpc_channel_switch_endpoint(struct fl_rpc_channel *channel, const char *
 int fl_rpc_channel_set_endpoints(struct fl_rpc_channel *channel, const char *endpoints, char *why)
 {
     (void)why;
-    channel->n = gateway_host_find(process_of(channel)->net, fl_str_from(endpoints), channel->hosts,
-                                   ENDPOINTS_MAX);
-    channel->at %= channel->n;
+    channel->failover.n_endpoints = gateway_host_find(
+        process_of(channel)->net, fl_str_from(endpoints), channel->hosts, ENDPOINTS_MAX);
     return FL_OK;
 }
 
 int fl_rpc_channel_new(struct fl_loop *loop, const struct fl_rpc_channel_config *config,
                        struct fl_rpc_channel **ret_channel, char *why)
 {
+    const struct fl_failover_config failover = {.connect_timeout_ms = config->connect_timeout_ms,
+                                                .budget_ms = config->budget_ms,
+                                                .random_seed = config->random_seed};
     struct fl_rpc_channel *channel = fl_xalloc(sizeof *channel);
 
-    *channel = (struct fl_rpc_channel){.loop = loop,
-                                       .config = *config,
-                                       .at = (unsigned)fl_hash_mix64(config->random_seed),
-                                       .dial = FL_TIMER_INIT(on_dial)};
-    fl_list_init(&channel->calls);
+    *channel =
+        (struct fl_rpc_channel){.loop = loop, .config = *config, .tick = FL_TIMER_INIT(on_tick)};
+    fl_list_init(&channel->waiting);
+    fl_failover_init(&channel->failover, &failover, &failover_effects);
     *ret_channel = channel;
     return fl_rpc_channel_set_endpoints(channel, config->endpoints, why);
 }
@@ -461,14 +563,21 @@ void fl_rpc_channel_free(struct fl_rpc_channel *channel)
     if (channel == NULL)
         return;
     channel->is_freed = true;
-    fail_calls(channel, NULL, FL_RPC_CANCELLED, "the channel is closed");
-    fl_timer_clear(channel->loop, &channel->dial);
+    fail_calls(&channel->waiting, FL_RPC_CANCELLED, "the channel is closed");
+    FL_LIST_EACH(at, &channel->failover.links)
+    {
+        struct link *link = FL_CONTAINER_OF(at, struct link, failover.link);
+
+        (void)fl_failover_closed(&channel->failover, now_of(channel), &link->failover);
+        remove_link(link, FL_RPC_CANCELLED, "the channel is closed");
+    }
+    fl_timer_clear(channel->loop, &channel->tick);
     free(channel);
 }
 
 struct gateway_host *gateway_host_of(const struct fl_rpc_client_call *call)
 {
-    return call->host;
+    return call->on != NULL ? call->on->host : NULL;
 }
 
 struct fl_rpc_client_call *gateway_host_unary(struct fl_rpc_channel *channel, const char *path,

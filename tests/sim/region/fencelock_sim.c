@@ -111,13 +111,13 @@ static int run_seeds(const struct wishes *wishes)
 
 static void usage(void)
 {
-    fprintf(
-        stderr,
-        "usage: fencelock-sim SEED [--seeds N | --seconds REAL | --hours VIRTUAL]\n"
-        "                          [--plot faults|operator|placement|succession|fast|liveness]\n"
-        "                          [--kinds] [--trace] [--quiet] [--twice] [--transitions]\n"
-        "                          [--ledger FILE --commit ID] [--bug NAME]\n"
-        "       fencelock-sim --bugs [PREFIX] [--seeds N]\n");
+    fprintf(stderr,
+            "usage: fencelock-sim SEED [--seeds N | --seconds REAL | --hours VIRTUAL]\n"
+            "                          [--plot "
+            "faults|operator|placement|succession|fast|liveness|zones]\n"
+            "                          [--kinds] [--trace] [--quiet] [--twice] [--transitions]\n"
+            "                          [--ledger FILE --commit ID] [--bug NAME]\n"
+            "       fencelock-sim --bugs [PREFIX] [--seeds N]\n");
     exit(2);
 }
 

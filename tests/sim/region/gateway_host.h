@@ -78,7 +78,6 @@ enum rpc_word {
     RPC_STATUS,
     RPC_RESET,
     RPC_HEADERS,
-    RPC_PROBE, /* stands for a health check, and for its answer */
 };
 /* The data of RPC_HEADERS. */
 struct gateway_host_headers {
@@ -93,6 +92,10 @@ struct conn *gateway_host_call(struct gateway_host *host, struct process *from, 
 struct conn *gateway_host_call_cluster(struct gateway_host *host, struct process *from,
                                        conn_fn hear, void *ctx, const char *path,
                                        uint64_t instance);
+/* A connection for health checks, to a gateway that runs. The answer to each message is a bool:
+ * whether the gateway serves. */
+struct conn *gateway_host_connect(struct gateway_host *host, struct process *from, conn_fn hear,
+                                  void *ctx);
 void gateway_host_say(struct conn *conn, const struct process *from, enum rpc_word word,
                       const void *data, size_t len);
 /* Strings point into `data`. False: not a status. */

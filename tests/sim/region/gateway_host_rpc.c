@@ -119,6 +119,7 @@ struct fl_rpc_server {
     struct fl_list calls;
     uint64_t last_id;
     struct gateway_host_headers headers;
+    bool is_serving;
 };
 
 struct fl_rpc_call {
@@ -178,13 +179,12 @@ static void hear_caller(void *ctx, struct conn *conn, const void *data, size_t l
     struct fl_rpc_call *call = ctx;
     const uint8_t *bytes = data;
 
+    (void)conn;
     if (data == NULL) {
         call->conn = NULL;
         call_gone(call, call->is_finished ? FL_RPC_GONE_DONE : FL_RPC_GONE_LOST);
     } else if (bytes[0] == RPC_RESET) {
         call_gone(call, FL_RPC_GONE_CANCELLED);
-    } else if (bytes[0] == RPC_PROBE) {
-        conn_send(conn, call->server->loop->process, bytes, len);
     } else if (call->is_paused) {
         fl_buf_put_u8(&call->held, bytes[0]);
         fl_buf_put_u32(&call->held, (uint32_t)len - 1);
@@ -235,6 +235,7 @@ int fl_rpc_server_new(struct fl_loop *loop, const struct fl_rpc_server_config *c
     (void)config;
     (void)why;
     server->loop = loop;
+    server->is_serving = true;
     server->methods = methods;
     server->n_methods = n_methods;
     fl_list_init(&server->calls);
@@ -258,8 +259,16 @@ void fl_rpc_server_set_cluster(struct fl_rpc_server *server, const struct fl_lin
 
 void fl_rpc_server_set_serving(struct fl_rpc_server *server, bool is_serving)
 {
-    (void)server;
-    (void)is_serving;
+    server->is_serving = is_serving;
+}
+
+static void hear_probe(void *ctx, struct conn *conn, const void *data, size_t len)
+{
+    struct gateway_host *host = ctx;
+
+    (void)len;
+    if (data != NULL)
+        conn_send(conn, &host->process, &host->gateway->server->is_serving, sizeof(bool));
 }
 
 /* As in the real server, a response that has left counts as delivered. */
@@ -556,6 +565,12 @@ void gateway_host_say(struct conn *conn, const struct process *from, enum rpc_wo
     conn_send(conn, from, bytes, len + 1);
     if (bytes != stack)
         free(bytes);
+}
+
+struct conn *gateway_host_connect(struct gateway_host *host, struct process *from, conn_fn hear,
+                                  void *ctx)
+{
+    return conn_new(host->net, from, hear, ctx, &host->process, hear_probe, host);
 }
 
 static struct conn *open_call(struct gateway_host *host, struct process *from, conn_fn hear,

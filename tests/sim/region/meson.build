@@ -4,6 +4,7 @@ region_sources = files(
     'gateway_host_rpc.c', 'linear.c', 'liveness.c', 'look.c', 'losses.c', 'net.c', 'observer.c', 'phases.c', 'process.c',
     'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rights.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
     'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'successions.c', 'tables.c', 'tool.c',
+    'zones.c',
     'fast_caller.c', 'fast_outages.c', 'fast_queue.c', 'fast_tier.c', 'redis.c', 'redis_conn.c', 'redis_lua.c')
 region_recovery = []
 foreach name : ['confirmation', 'restore_state', 'succession', 'survivor']
@@ -23,7 +24,7 @@ foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
     region_wraps += '-Wl,--wrap=' + name
 endforeach
 # The first archive that has a function counts, and the client also names the placement without bugs.
-region_layers = [placement_bugs_dep, lua, client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep]
+region_layers = [placement_bugs_dep, failover_bugs_dep, lua, client_bugs_dep, gateway_bugs_dep, engine_bugs_dep, store_bugs_dep]
 region_lib = static_library('fencelock-region', region_sources, region_others,
     seeded.process(member_sources, region_recovery),
     c_args: seeded_args,
@@ -51,10 +52,10 @@ test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--
 test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 50)
 test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '36', '--quiet'], suite: 'sim', timeout: 600)
 test('fencelock_sim_fast', fencelock_sim, args: ['1', '--plot', 'fast', '--seeds', '20', '--quiet'], suite: 'sim', timeout: 600)
-foreach plot : ['operator', 'placement', 'liveness']
+foreach plot : ['operator', 'placement', 'liveness', 'zones']
     test('fencelock_sim_' + plot, fencelock_sim, args: ['1', '--plot', plot, '--seeds', '16', '--quiet'], suite: 'sim', timeout: 600)
 endforeach
-foreach plot : ['operator', 'placement', 'fast', 'liveness']
+foreach plot : ['operator', 'placement', 'fast', 'liveness', 'zones']
     test('fencelock_sim_' + plot + '_long', fencelock_sim, args: ['fresh', '--plot', plot, '--seeds', '300', '--quiet'], suite: ['sim', 'long'], timeout: 1200, priority: 50)
 endforeach
 # The faults end while a node is stopped, and the timer for its questions to other clusters must wake with it.
@@ -69,8 +70,8 @@ foreach name, program : unit_programs
     bug_finders += program
 endforeach
 test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 1200, priority: 160)
-# Those of operators and of fast locks that no story has, and that the first seeds find.
-foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS',
+# Those of operators, zones and fast locks that no story has, and that the first seeds find.
+foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS', 'FAILOVER_ONE_AT_A_TIME',
         'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT']
     test('fencelock_sim_' + prefix.to_lower().strip('_'), fencelock_sim, args: ['--bugs', prefix], suite: 'bugs', timeout: 600)
 endforeach
@@ -79,7 +80,7 @@ endforeach
 test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '2', '--twice', '--quiet'], suite: 'sim', timeout: 600)
 fencelock_sim_plain = executable('fencelock-sim-plain', fencelock_sim_sources, region_sources, region_others,
     seeded.process(core_sources, protocol_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_served, client_pure,
-        client_loop, src / 'client' / 'link' / 'direct.c', src / 'client' / 'link' / 'direct_check.c', member_sources, region_recovery, preserve_path_from: src),
+        rpc_pure, client_loop, src / 'client' / 'link' / 'direct.c', src / 'client' / 'link' / 'direct_check.c', member_sources, region_recovery, preserve_path_from: src),
     descriptors,
     c_args: [fencelock_sim_args, seeded_args],
     include_directories: public_inc,

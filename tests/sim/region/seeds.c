@@ -10,6 +10,7 @@
 #include "fast_tier.h"
 #include "liveness.h"
 #include "successions.h"
+#include "zones.h"
 
 #define SUCCESSION_EVERY 12
 
@@ -21,8 +22,8 @@ static const char *const fault_names[] = {
 
 _Static_assert(CHECKER_HOLD_STATES == FL_HOLD_ENDED + 1, "the checker counts each state");
 
-const char *const plot_names[PLOTS] = {"faults",     "operator", "placement",
-                                       "succession", "fast",     "liveness"};
+const char *const plot_names[PLOTS] = {"faults", "operator", "placement", "succession",
+                                       "fast",   "liveness", "zones"};
 
 enum plot seed_plot(uint64_t seed)
 {
@@ -32,6 +33,8 @@ enum plot seed_plot(uint64_t seed)
         return PLOT_FAST;
     if (seed % 12 == 10)
         return PLOT_LIVENESS;
+    if (seed % 12 == 8)
+        return PLOT_ZONES;
     return seed % 6 == 0 ? PLOT_OPERATOR : seed % 6 == 3 ? PLOT_PLACEMENT : PLOT_FAULTS;
 }
 
@@ -45,7 +48,7 @@ bool seed_draws_kinds(uint64_t seed)
     region_draw(&options, &time);
     timeline_deinit(&time);
     return options.app.term_one_in != 0 && seed_plot(seed) != PLOT_FAST &&
-           seed_plot(seed) != PLOT_LIVENESS;
+           seed_plot(seed) != PLOT_LIVENESS && seed_plot(seed) != PLOT_ZONES;
 }
 
 static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
@@ -63,6 +66,10 @@ static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
     }
     if (plot == PLOT_LIVENESS) {
         liveness_play(world);
+        return;
+    }
+    if (plot == PLOT_ZONES) {
+        zones_play(world);
         return;
     }
     if (plot == PLOT_FAULTS) {

@@ -12,6 +12,7 @@ enum plot {
     PLOT_SUCCESSION, /* one story of successions.h */
     PLOT_FAST,       /* one cluster with Redis: fast_tier.h */
     PLOT_LIVENESS,   /* a minority has faults for good: liveness.h */
+    PLOT_ZONES,      /* a minority goes silent, and no client may notice: zones.h */
     PLOTS,
 };
 extern const char *const plot_names[PLOTS];

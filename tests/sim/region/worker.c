@@ -253,6 +253,7 @@ static void on_released(struct fl_hold *hold, const struct fl_error_info *error)
 
     require(worker, hold->lost_cause == 0 || error->code == FL_E_LOST,
             "H6: the release of a lost lock does not report the loss");
+    worker->app->counts.failed += error->code != FL_OK;
     if (hold->state != FL_HOLD_ENDED && worker->app->takes_leases)
         act_in(worker, 10, 500); /* it tries again, or gives up */
 }
@@ -481,9 +482,19 @@ static void on_extended(void *ctx, const struct fl_error_info *error)
 {
     struct app_worker *worker = ctx;
 
+    worker->is_extending = false;
+    worker->app->counts.failed += error != NULL;
     if (error == NULL)
         believe_in_lease(worker, worker->extended_us, worker->extension_ms);
     act_in(worker, 0, worker->wanted.terms.lease_ms);
+}
+
+static void extend(struct app_worker *worker, uint32_t ms)
+{
+    worker->is_extending = true;
+    worker->extended_us = now_us(worker);
+    worker->extension_ms = ms;
+    fl_lease__extend(&worker->hold, ms, on_extended, worker);
 }
 
 static void work_under_lease(struct app_worker *worker)
@@ -495,9 +506,7 @@ static void work_under_lease(struct app_worker *worker)
                 now_ms(worker) <= fl_hold_trusted_until_ms(&worker->hold),
             "H5: the deadline of a lease passes without a notification");
     if (choice == 0 && worker->state == WORKER_HOLDS) {
-        worker->extended_us = now_us(worker);
-        worker->extension_ms = one_in(worker, 4) ? 0 : draw_lease_ms(worker);
-        fl_lease__extend(&worker->hold, worker->extension_ms, on_extended, worker);
+        extend(worker, one_in(worker, 4) ? 0 : draw_lease_ms(worker));
     } else {
         give_back(worker, choice == 1 ? FL_HOLD_EV_FORGET : FL_HOLD_EV_RELEASE);
     }
@@ -601,6 +610,12 @@ void app_ask_for_lease(struct app *app, unsigned name, uint32_t wait_ms, bool ne
     w->lease.until_ms = 0;
     w->asked_us = now_us(w);
     start_hold(w, 0, false);
+}
+
+void app_extend_lease(struct app *app)
+{
+    fake_system_enter(&app->process);
+    extend(&app->workers[0], APP_LEASE_MS_MAX);
 }
 
 void app_give_back(struct app *app, unsigned worker)
