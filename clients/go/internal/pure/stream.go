@@ -40,7 +40,7 @@ func (k *cluster) Drop(nextEndpoint bool) {
 	k.current = nil
 }
 
-// Keep refuses a stream that would share the connection of the next one. The channel keeps its attempt to connect.
+// Keep refuses a stream that would share the connection of the next one. The channel keeps its attempts to connect.
 func (k *cluster) Keep() bool {
 	if k.current.link == nil {
 		return false
@@ -74,9 +74,7 @@ func (k *cluster) endStream(s *stream, nextEndpoint bool) {
 	if _ = s.outbox.Close(); !nextEndpoint {
 		return
 	}
-	if s.link == nil {
-		k.streams.Skip()
-	} else {
+	if s.link != nil { // otherwise the race continues, for the next stream
 		s.link.Close()
 		k.queries.Avoid(s.link)
 	}
@@ -93,7 +91,11 @@ func (k *cluster) runStream(s *stream) {
 		}
 		link, err = k.streams.Connect(ctx)
 	}
-	k.locked(func() { s.link = link })
+	k.locked(func() {
+		if s.link = link; s == k.current {
+			k.step(k.session.Connected)
+		}
+	})
 	if err = rpc.Stream(ctx, link, "OpenSession", s.outbox, func(message *wire.SessionResponse) error {
 		if refusesCredential(message) && k.Credential.Reload(ctx) != credential {
 			go k.tryCredential(s, message)

@@ -9,8 +9,10 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
@@ -45,12 +47,16 @@ func Stream[T any](ctx context.Context, l *Link, method string, request any, rec
 		l.acquires.Add(1)
 		defer l.acquires.Add(-1)
 	}
-	patience := l.patienceFor(request)
-	silence := time.AfterFunc(patience, func() { l.closeIfSilent(patience) })
-	defer silence.Stop()
+	if queuesOnce(request) {
+		l.unrepeatable.Add(1)
+		defer l.unrepeatable.Add(-1)
+	}
+	answered := l.expectAnswer(request)
+	defer answered()
 	err := l.exchange(ctx, method, request, func(data []byte) error {
-		silence.Stop()
-		l.reads.Add(1)
+		if answered(); l.reads.Add(1) == 1 && l.isUsable() {
+			l.channel.locked(func() { l.channel.race.extra = 0 })
+		}
 		var message T
 		if wire.Unmarshal(data, &message) != nil {
 			return errForeign
@@ -62,6 +68,23 @@ func Stream[T any](ctx context.Context, l *Link, method string, request any, rec
 		l.channel.cluster.Failed()
 	}
 	return err
+}
+
+// expectAnswer probes the link until the call has its first answer: a gateway may answer a probe, and then go silent.
+// keepProbing does that for a call that may wait.
+func (l *Link) expectAnswer(request any) (answered func()) {
+	var isAnswered atomic.Bool
+	patience, waits := l.patienceFor(request), mayWait(request)
+	timer := time.AfterFunc(patience, func() {
+		l.closeIfSilent(patience)
+		for !waits && clock.Sleep(l.ctx, patienceMax, nil) && !isAnswered.Load() {
+			l.closeIfSilent(patienceMax)
+		}
+	})
+	return func() {
+		isAnswered.Store(true)
+		timer.Stop()
+	}
 }
 
 func blamesEndpoint(err fault.Error) bool {

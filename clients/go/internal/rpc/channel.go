@@ -4,7 +4,6 @@ package rpc
 import (
 	"context"
 	"errors"
-	"net"
 	"sync"
 	"time"
 
@@ -35,7 +34,7 @@ type Cluster interface {
 	Failed()
 }
 
-// Channel has a link to one endpoint at a time. It connects on demand, and tries the endpoints in turn.
+// Channel has a link to one endpoint at a time. It connects on demand, and lets its attempts race.
 //
 // Silence may be that of our own process. So a silent link, and the oldest silent attempt to connect, stay open until
 // another one answers.
@@ -44,41 +43,39 @@ type Channel struct {
 	settings *settings.Settings
 	cluster  Cluster
 	resolver *Resolver
-	turn     int // only for the goroutine that connects
 
-	mutex      sync.Mutex
-	link       *Link         // nil: none
-	kept       *Link         // a silent attempt to connect; nil: none
-	skip       func()        // ends the wait for one endpoint
-	connecting chan struct{} // closed when all endpoints were tried; nil: no attempt runs
-	failure    error         // of the last attempt; nil: it succeeded
+	mutex   sync.Mutex
+	link    *Link // nil: none
+	kept    *Link // a silent attempt to connect; nil: none
+	race    race
+	changed chan struct{} // closed when an attempt has an answer, or fails
+	failure error         // of the last attempt; nil: it succeeded
 }
 
 // NewChannel returns a channel whose connections end with ctx.
 func NewChannel(ctx context.Context, s *settings.Settings, resolver *Resolver, cluster Cluster) *Channel {
-	return &Channel{ctx: ctx, settings: s, cluster: cluster, turn: int(clock.Random() >> 48), resolver: resolver, skip: func() {}}
+	return &Channel{ctx: ctx, settings: s, cluster: cluster, resolver: resolver, race: newRace(s.Session.TTL, s.Timeout),
+		changed: make(chan struct{})}
 }
 
-// Connect returns the current link, or tries each endpoint once.
+// Connect returns the current link, or dials until one wins or each endpoint has failed. The attempts outlast ctx.
 func (c *Channel) Connect(ctx context.Context) (*Link, error) {
-	return c.connect(ctx, (*Link).isUsable)
-}
-
-func (c *Channel) connect(ctx context.Context, isGood func(*Link) bool) (*Link, error) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	if !isGood(c.link) {
-		if c.connecting == nil {
-			c.connecting = make(chan struct{})
-			go c.tryEndpoints()
-		}
-		connecting := c.connecting
-		c.mutex.Unlock()
-		clock.Sleep(ctx, clock.Never, connecting)
-		c.mutex.Lock()
+	var endpoints []string
+	if !c.link.answers() {
+		c.unlocked(func() { endpoints = c.cluster.Endpoints() })
 	}
-	if !isGood(c.link) {
-		return nil, errNotConnected
+	lastTurn := c.race.firstOpenTurn() + len(endpoints)
+	for !c.link.answers() {
+		if ctx.Err() != nil || c.ctx.Err() != nil || c.race.firstOpenTurn() >= lastTurn {
+			return nil, errNotConnected
+		}
+		if clock.Now() >= c.race.nextDial() {
+			c.dial(endpoints)
+		}
+		pause, changed := c.race.nextDial()-clock.Now(), c.changed
+		c.unlocked(func() { clock.Sleep(ctx, pause, changed) })
 	}
 	return c.link, nil
 }
@@ -89,8 +86,11 @@ func (c *Channel) locked(work func()) {
 	work()
 }
 
-// Skip makes a running attempt to connect continue at the next endpoint.
-func (c *Channel) Skip() { c.locked(func() { c.skip() }) }
+func (c *Channel) unlocked(work func()) {
+	c.mutex.Unlock()
+	defer c.mutex.Lock()
+	work()
+}
 
 // Switch ends the calls at the current endpoint, and the attempts to connect.
 func (c *Channel) Switch() {
@@ -114,6 +114,7 @@ func (c *Channel) Avoid(failed *Link) {
 func (c *Channel) Return(link *Link) {
 	c.locked(func() {
 		link.isLeft.Store(false)
+		c.race.extra = 0
 		c.use(link)
 	})
 }
@@ -139,100 +140,35 @@ func (c *Channel) stallMax() time.Duration {
 	return clock.Max(clock.Min(c.settings.Session.TTL/2, stallLimit), connectTimeout)
 }
 
-// use and endAttempts need the mutex.
+// endSilence ends the race for a silent link that has answered first.
+func (c *Channel) endSilence(link *Link) {
+	c.locked(func() {
+		if link.isSilent.Swap(false) && link == c.link && link.isUsable() {
+			c.race.extra = 0
+			c.use(link)
+		}
+	})
+}
+
+// use, endAttempts and wakeCallers need the mutex.
 func (c *Channel) use(link *Link) {
 	if c.link != nil && c.link != link {
 		c.link.Leave()
 	}
-	if c.link, c.failure = link, nil; c.kept == link {
-		c.kept = nil
-	}
+	link.hasWon = true
+	c.link, c.failure, c.race.turn = link, nil, link.turn+1
 	c.endAttempts()
 }
 
 func (c *Channel) endAttempts() {
-	if c.skip(); c.kept != nil {
+	if c.race.end(); c.kept != nil {
 		c.kept.Close()
 		c.kept = nil
 	}
+	c.wakeCallers()
 }
 
-func (c *Channel) isConnected() (answers bool) {
-	c.locked(func() { answers = c.link.answers() })
-	return answers
-}
-
-func (c *Channel) tryEndpoints() {
-	endpoints := c.cluster.Endpoints()
-	c.resolver.prepare(endpoints)
-	for i := 0; i < len(endpoints) && !c.isConnected() && c.ctx.Err() == nil; i++ {
-		c.turn++
-		if c.tryEndpoint(endpoints[c.turn%len(endpoints)], c.turn/len(endpoints)); !c.isConnected() {
-			c.cluster.Failed()
-		}
-	}
-	c.locked(func() {
-		close(c.connecting)
-		c.connecting = nil
-	})
-}
-
-// Each round begins with another address of the host: one of them may accept connections, and not serve.
-func (c *Channel) tryEndpoint(endpoint string, round int) {
-	ctx, skip := context.WithCancel(c.ctx)
-	defer skip()
-	c.locked(func() { c.skip = skip })
-	name, port, _ := net.SplitHostPort(endpoint)
-	addresses, err := c.resolver.resolve(ctx, name)
-	for i := 0; i < len(addresses) && !c.isConnected() && (i == 0 || ctx.Err() == nil); i++ {
-		err = c.tryAddress(ctx, c.newLink(endpoint, net.JoinHostPort(addresses[(round+i)%len(addresses)], port)))
-	}
-	c.locked(func() {
-		code := fault.Unreachable
-		if fault.Has(err, fault.TLS) {
-			code = fault.TLS
-		}
-		// An attempt that was cut short tells less than an earlier one.
-		if err != nil && !c.link.answers() && (code == fault.TLS || ctx.Err() == nil || c.failure == nil) {
-			c.failure = fault.New(code, "", "no endpoint can be reached: %s: %v", endpoint, err)
-		}
-	})
-}
-
-func (c *Channel) tryAddress(ctx context.Context, link *Link) error {
-	var err error
-	ended := make(chan struct{})
-	go func() {
-		failure := link.open()
-		c.locked(func() {
-			c.adopt(link, failure)
-			err = failure
-			close(ended)
-		})
-	}()
-	clock.Sleep(ctx, connectTimeout, ended)
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	select {
-	case <-ended:
-		return err
-	default:
-	}
-	if c.kept == nil && !c.link.answers() {
-		c.kept = link
-	} else {
-		link.Close()
-	}
-	return errSilent
-}
-
-// adopt takes the end of an attempt to connect. It needs the mutex.
-func (c *Channel) adopt(link *Link, failure error) {
-	if failure == nil && link.isUsable() && !c.link.answers() {
-		c.use(link)
-		return
-	}
-	if link.Close(); c.kept == link {
-		c.kept = nil
-	}
+func (c *Channel) wakeCallers() {
+	close(c.changed)
+	c.changed = make(chan struct{})
 }

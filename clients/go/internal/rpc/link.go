@@ -46,17 +46,21 @@ type Link struct {
 	transport         *http.Transport
 	ctx               context.Context
 	cancel            func()
+	turn              int  // of its attempt
+	hasWon            bool // needs the mutex of the channel
 
 	calls, reads      atomic.Int32
 	acquires          atomic.Int32 // those of the calls that may wait in a queue
+	unrepeatable      atomic.Int32 // those that may join a queue only once
 	roundTrip         atomic.Int64 // of the last probe, as a time.Duration
 	isLeft, isProbing atomic.Bool
 	isSilent          atomic.Bool // its probe is overdue
+	isAccepted        atomic.Bool // by TCP
 	speaksTLS         atomic.Bool
 }
 
-func (c *Channel) newLink(endpoint, address string) *Link {
-	l := &Link{channel: c, endpoint: endpoint, address: address, scheme: "https"}
+func (c *Channel) newLink(turn int, endpoint, address string) *Link {
+	l := &Link{channel: c, turn: turn, endpoint: endpoint, address: address, scheme: "https"}
 	l.ctx, l.cancel = context.WithCancel(c.ctx)
 	l.transport = &http.Transport{ForceAttemptHTTP2: true, DisableCompression: true, DialTLSContext: l.dialTLS}
 	if c.settings.TLS == nil {
@@ -65,14 +69,13 @@ func (c *Channel) newLink(endpoint, address string) *Link {
 	return l
 }
 
-func (l *Link) open() error {
+func (l *Link) open() (serves bool, err error) {
 	ctx, cancel := context.WithTimeout(l.ctx, roundTripsToOpen*l.channel.stallMax())
 	defer cancel()
-	if err := l.Probe(ctx); err != nil {
-		return l.explain(err)
+	if serves, err = l.checkHealth(ctx); err != nil {
+		return false, l.explain(err)
 	}
-	go l.keepProbing()
-	return nil
+	return serves, nil
 }
 
 func (l *Link) keepProbing() {
@@ -119,24 +122,45 @@ func (l *Link) addCalls(n int32) {
 
 // Probe accepts any answer. It is a call, because a proxy answers a ping itself, also while its server is frozen.
 func (l *Link) Probe(ctx context.Context) error {
+	_, err := l.checkHealth(ctx)
+	return err
+}
+
+// Only a clear "no" counts: a proxy may refuse health checks, and still pass calls.
+func (l *Link) checkHealth(ctx context.Context) (serves bool, err error) {
 	sent := time.Now()
 	response, err := l.post(ctx, "/grpc.health.v1.Health/Check", http.Header{}, bytes.NewReader(frame(nil, wire.Empty{})))
 	if err != nil {
-		return err
+		return false, err
 	}
+	defer response.Body.Close()
 	l.roundTrip.Store(int64(time.Since(sent)))
+	if response.StatusCode != http.StatusOK {
+		return response.StatusCode < http.StatusInternalServerError, nil
+	}
+	var health wire.HealthCheckResponse
+	if data, err := readMessage(response.Body); err == nil {
+		_ = wire.Unmarshal(data, &health)
+	}
 	_, _ = io.Copy(io.Discard, response.Body) // spares the reset of the stream
-	_ = response.Body.Close()
-	return nil
+	status := response.Header.Get("Grpc-Status") + response.Trailer.Get("Grpc-Status")
+	return health.Status != wire.NotServing && status != statusUnavailable, nil
+}
+
+func mayWait(request any) bool {
+	acquire, isAcquire := request.(*wire.AcquireRequest)
+	return isAcquire && acquire.Wait != 0
+}
+
+func queuesOnce(request any) bool {
+	return mayWait(request) && request.(*wire.AcquireRequest).NewestOnly
 }
 
 // patienceFor is short only with one endpoint. Among several, a server that only hangs would still run the first attempt,
 // perhaps after another server has finished the second.
 func (l *Link) patienceFor(request any) time.Duration {
 	_, isSession := request.(*Outbox) // it has its own rules for silence
-	acquire, isAcquire := request.(*wire.AcquireRequest)
-	queuesOnce := isAcquire && acquire.NewestOnly && acquire.Wait != 0
-	if isSession || queuesOnce || len(l.channel.cluster.Endpoints()) > 1 {
+	if isSession || queuesOnce(request) || len(l.channel.cluster.Endpoints()) > 1 {
 		return patienceMax
 	}
 	return clock.Min(clock.Max(patienceRoundTrips*time.Duration(l.roundTrip.Load()), patienceMin), patienceMax)
@@ -149,7 +173,7 @@ func (l *Link) closeIfSilent(patience time.Duration) {
 		return
 	}
 	defer l.isProbing.Store(false)
-	defer l.isSilent.Store(false)
+	defer l.channel.endSilence(l)
 	reads, result := l.reads.Load(), make(chan error)
 	ctx, endProbe := context.WithTimeout(l.ctx, patienceMax-patience+l.channel.stallMax())
 	defer endProbe()
@@ -158,7 +182,7 @@ func (l *Link) closeIfSilent(patience time.Duration) {
 		endProbe()
 		result <- err
 	}()
-	for timeout := 2 * patience; clock.Sleep(ctx, timeout, nil); timeout = connectTimeout {
+	for timeout := 2 * patience; clock.Sleep(ctx, timeout, nil); timeout = l.channel.race.firstGap() {
 		if l.reads.Load() != reads || l.anotherAnswers(ctx) {
 			endProbe()
 		}
@@ -171,7 +195,7 @@ func (l *Link) closeIfSilent(patience time.Duration) {
 // The probe shows that the other link answers now, and not only before our process became slow.
 func (l *Link) anotherAnswers(ctx context.Context) bool {
 	l.isSilent.Store(true)
-	other, err := l.channel.connect(ctx, (*Link).answers)
+	other, err := l.channel.Connect(ctx)
 	return err == nil && other.Probe(ctx) == nil
 }
 
@@ -192,6 +216,7 @@ func (l *Link) dial(context.Context, string, string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.isAccepted.Store(true)
 	ctx, cancel := context.WithCancel(l.ctx)
 	go func() {
 		<-ctx.Done()

@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"sort"
 	"sync"
 	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
 )
+
+const lookupPatienceMax = 300 * time.Millisecond
 
 // Resolver has the addresses for all channels of a client. They outlast a failure of DNS. Lookups run in the background:
 // Go's resolver may ignore a cancelled context, and a late answer serves the next connection.
@@ -29,7 +32,7 @@ type host struct {
 
 // NewResolver returns one for sessions with this TTL, whose lookups end with ctx.
 func NewResolver(ctx context.Context, ttl time.Duration) *Resolver {
-	return &Resolver{ctx: ctx, lookUp: net.DefaultResolver.LookupHost, patience: clock.Min(ttl/12, time.Second),
+	return &Resolver{ctx: ctx, lookUp: net.DefaultResolver.LookupHost, patience: clock.Min(ttl/12, lookupPatienceMax),
 		hosts: map[string]*host{}}
 }
 
@@ -81,6 +84,7 @@ func (r *Resolver) update(h *host, name string) {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
 	if h.err = err; err == nil {
+		sort.Strings(found) // name servers shuffle their answers, but a channel tries the addresses in turn
 		h.addresses = found
 	}
 	close(h.lookingUp)

@@ -41,9 +41,10 @@ const (
 )
 
 type progress struct {
-	state     streamState
-	sentAt    clock.Time // of the stream's first message, or its last heartbeat
-	awaitsAck bool
+	state       streamState
+	sentAt      clock.Time // of the stream's first message, or its last heartbeat
+	connectedAt clock.Time
+	awaitsAck   bool
 }
 
 // Session opens a session at the cluster when a request needs one.
@@ -198,6 +199,13 @@ func (s *Session) ReturnToKept() {
 // ForgetKept takes the end of the kept stream.
 func (s *Session) ForgetKept() { s.kept = progress{} }
 
+// Connected gives the opening stream its full time for an answer. The lease of a new session still counts from its request.
+func (s *Session) Connected() {
+	if s.connectedAt = s.now; s.state == opening && s.IsLive() {
+		s.sentAt = s.now
+	}
+}
+
 // ProbeAnswered says that the gateway of the current stream is alive.
 func (s *Session) ProbeAnswered() { s.silence.heard(s.now, false) }
 
@@ -223,6 +231,10 @@ func (s *Session) Receive(m *wire.SessionResponse) {
 		s.lost(s.requests[m.Lost.RequestID], m.Lost)
 	case m.Error != nil:
 		s.refused(s.requests[m.Error.RequestID], fault.FromStatus(*m.Error))
+		// A gateway that is cut off would soon end the stream itself, but too late for this request to succeed elsewhere.
+		if m.Error.Reason == "NO_LEADER" && !s.isCloseSent {
+			s.reconnect(fault.FromStatus(*m.Error))
+		}
 	}
 }
 
@@ -264,7 +276,7 @@ func dueIf(condition bool, at clock.Time) clock.Time {
 }
 
 func (s *Session) answerDue() clock.Time {
-	return dueIf((s.state == opening || s.awaitsAck) && !s.isCloseSent, s.sentAt+s.patience())
+	return dueIf((s.state == opening || s.awaitsAck) && !s.isCloseSent, clock.Max(s.sentAt, s.connectedAt)+s.patience())
 }
 
 // Without a request, nobody waits, and the heartbeats find a silent gateway in time.
@@ -366,7 +378,7 @@ func (s *Session) reconnect(err error) {
 	reason, longest := fault.Of(err).Reason, s.patience()
 	s.drop(reason != "" && reason != fault.WrongCluster) // else the call has left its endpoint
 	if s.failures == 0 || reason == fault.WrongCluster && s.failures%quickStrangers != 0 ||
-		reason == "" && fault.Has(err, fault.Unreachable) && s.failures < quickReconnects {
+		(reason == "" || reason == "SILENT") && fault.Has(err, fault.Unreachable) && s.failures < quickReconnects {
 		longest = firstBackoff
 	}
 	s.failures++

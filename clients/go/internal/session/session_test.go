@@ -438,3 +438,20 @@ func TestTheLossOfAFastLockDoesNotBlameTheConnection(t *testing.T) {
 		t.Fatal(loss)
 	}
 }
+
+func TestARequestLeavesAGatewayThatHasNoLeader(t *testing.T) {
+	s, r := newWaiter(t)
+	s.at(2500, response{Error: &wire.Status{RequestID: r.Wanted.RequestID, Code: 14, Reason: "NO_LEADER"}}, "drop")
+	s.at(2600, nil, "Resume")
+	s.at(2610, page("", ""), "Heartbeat Acquire")
+}
+
+func TestTheWinnerOfARaceGetsItsFullTimeButTheFirstLeaseDoesNotMove(t *testing.T) {
+	s := &story{t: t}
+	s.Session = New(wire.SessionOptions{TTL: 12 * time.Second}, s)
+	s.at(0, func() { s.Acquire(&Request{Owner: s}) }, "Open")
+	s.at(1500, s.Connected, "")
+	s.at(3400, nil, "")
+	s.at(3450, page("", ""), "Acquire")
+	s.expectLeaseEnd(Validity(12 * time.Second).Milliseconds())
+}

@@ -138,3 +138,11 @@ type Placement struct {
 	Table     string `pb:"1"`
 	ClusterID string `pb:"2"`
 }
+
+// HealthCheckResponse belongs to gRPC's health service.
+type HealthCheckResponse struct {
+	Status uint32 `pb:"1"`
+}
+
+// NotServing is the status of a gateway without a leader.
+const NotServing = 2

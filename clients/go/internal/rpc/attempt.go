@@ -1,0 +1,148 @@
+package rpc
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
+)
+
+// dial needs the mutex.
+func (c *Channel) dial(endpoints []string) {
+	ctx, cancel := context.WithCancel(c.ctx)
+	a := c.race.add(clock.Now(), cancel)
+	endpoint := c.race.endpointOf(a.turn, endpoints)
+	go func() {
+		defer cancel()
+		c.resolver.prepare(endpoints)
+		err := c.tryEndpoint(ctx, a, endpoint, a.turn/len(endpoints))
+		if ctx.Err() != nil {
+			return // the race is over
+		}
+		c.cluster.Failed()
+		c.locked(func() {
+			if ctx.Err() == nil {
+				c.race.fail(clock.Now(), a, len(endpoints))
+				c.noteFailure(endpoint, err)
+			}
+		})
+	}()
+}
+
+// noteFailure needs the mutex.
+func (c *Channel) noteFailure(endpoint string, err error) {
+	code := fault.Unreachable
+	if fault.Has(err, fault.TLS) {
+		code = fault.TLS
+	}
+	c.failure = fault.New(code, "", "no endpoint can be reached: %s: %v", endpoint, err)
+	c.wakeCallers()
+}
+
+// Each round begins with another address of the host: one of them may be silent.
+func (c *Channel) tryEndpoint(ctx context.Context, a *attempt, endpoint string, round int) error {
+	name, port, _ := net.SplitHostPort(endpoint)
+	addresses, err := c.resolver.resolve(ctx, name)
+	for i := 0; i < len(addresses) && ctx.Err() == nil; i++ {
+		err = c.tryAddress(ctx, a, c.newLink(a.turn, endpoint, net.JoinHostPort(addresses[(round+i)%len(addresses)], port)))
+	}
+	return err
+}
+
+func (c *Channel) tryAddress(ctx context.Context, a *attempt, link *Link) error {
+	c.locked(func() { a.silent = link })
+	var err error
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		err = c.open(a, link)
+	}()
+	for clock.Sleep(ctx, a.timeout, ended) {
+		select {
+		case <-ended:
+			return err
+		default:
+		}
+		if c.passOver(ctx, a, link) {
+			return errSilent
+		}
+	}
+	c.locked(func() {
+		if !link.hasWon {
+			link.Close()
+		}
+	})
+	return ctx.Err()
+}
+
+// passOver ends the wait for a link whose first probe is overdue. False: it has answered, or the race is over.
+func (c *Channel) passOver(ctx context.Context, a *attempt, link *Link) bool {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if a.silent != link || ctx.Err() != nil {
+		return false
+	}
+	if c.kept == nil {
+		c.kept = link
+	} else {
+		link.Close()
+	}
+	return true
+}
+
+// open makes the link the current one, unless it fails or another link wins.
+func (c *Channel) open(a *attempt, link *Link) error {
+	serves, err := link.open()
+	if err == nil && !serves {
+		c.locked(func() {
+			if a.silent == link {
+				a.silent = nil
+			}
+			c.wakeCallers() // it no longer brakes
+		})
+		serves = link.awaitLeader(c.race.budget / unfitDelayPart)
+	}
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.kept == link {
+		c.kept = nil
+	}
+	if err != nil || !link.isUsable() || c.link.answers() {
+		link.Close()
+		return err
+	}
+	c.use(link)
+	go link.keepProbing()
+	if serves {
+		go link.closeIfCutOff(c.race.firstGap())
+	}
+	return nil
+}
+
+// awaitLeader says whether the gateway has found one in time. Most elections end soon.
+func (l *Link) awaitLeader(timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(l.ctx, timeout)
+	defer cancel()
+	for began := time.Now(); clock.Sleep(ctx, clock.Max(time.Since(began)/2, recheckMin), nil); {
+		if serves, _ := l.checkHealth(ctx); serves {
+			return true
+		}
+	}
+	return false
+}
+
+// A gateway needs a moment to notice that it is cut off. Closing the link must not fail a call for good.
+func (l *Link) closeIfCutOff(gap time.Duration) {
+	ctx, cancel := context.WithTimeout(l.ctx, trialTime)
+	defer cancel()
+	isOnTrial := func() bool {
+		return l.isUsable() && l.reads.Load() == 0 && l.calls.Load() != 0 && l.unrepeatable.Load() == 0
+	}
+	for clock.Sleep(ctx, gap, nil) && isOnTrial() {
+		if serves, err := l.checkHealth(ctx); err == nil && !serves && isOnTrial() {
+			l.Close()
+		}
+	}
+}
