@@ -72,6 +72,14 @@ foreach name : ['settings', 'frozen', 'stalls']
         depends: [c_interpreter, fencelock_tool, fencelockd],
         suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
 endforeach
+foreach name : ['lost_zone', 'lost_neighbours']
+    test(name, python,
+        args: [files('../cluster/client' / name + '.py'), c_interpreter.full_path(), go_pure.full_path() / 'interpreter'],
+        env: rig_environment,
+        depends: [c_interpreter, go_pure, netbox, fencelock_tool, fencelockd],
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900, priority: 150,
+        is_parallel: false) # with the default TTL, they count what a shortage of CPU costs, too
+endforeach
 test('outdated_table_c', python,
     args: [files('conformance/outdated.py'), c_interpreter.full_path()],
     env: rig_environment,
