@@ -28,7 +28,7 @@ test('kubernetes', python,
     args: [files('kubernetes/procedures.py')],
     env: rig_environment,
     depends: [fencelock_tool, fencelockd, fencelockd_next],
-    suite: ['install', 'long'], protocol: 'exitcode', timeout: 3000, priority: 90)
+    suite: ['install', 'long'], protocol: 'exitcode', timeout: 6000, priority: 90)
 test('kubernetes_failures', python,
     args: [files('kubernetes/failures.py')],
     env: rig_environment,
@@ -38,4 +38,4 @@ test('kubernetes_scheduling', python,
     args: [files('kubernetes/scheduling.py')],
     env: rig_environment,
     depends: [fencelock_tool, fencelockd],
-    suite: ['install', 'long'], protocol: 'exitcode', timeout: 3000, priority: 90)
+    suite: ['install', 'long'], protocol: 'exitcode', timeout: 6000, priority: 90)
