@@ -1,6 +1,7 @@
 """Measures Fencelock on this machine, with nodes of its own (docs/reference/performance.md). Nothing else should run.
 
-Fails if a request fails, a lock or a session is lost, or a waiter is not served. Only `static` also judges a figure."""
+Fails if a request fails, a lock or a session is lost, or a waiter is not served. `storm` only counts its failed
+requests. Only `static` also judges a figure."""
 import argparse
 import os
 import sys
@@ -9,7 +10,7 @@ from rig import stolen_seconds
 
 from . import BRIEF_S, SCENARIOS
 from . import (builds, deployment, fast_tier, latency, overload, redis_size, region, scale, state,  # noqa: F401
-               strict_tier)
+               storm, strict_tier)
 from .command import prepare_process, within
 from .generator import StreamBroke
 from .library import NO_RELEASE
@@ -32,7 +33,7 @@ COUNTS = {
     "times": (1, 2, "a flood has this many times the peak rate"),
     "clients": (1, 20, "in a closed loop, or that wait for one name"),
     "stall-every": (0, 1000, "one in this many syncs of `cloud` stalls; 0: none"),
-    "holders": (0, 2, "commands that hold a lock during the overload"),
+    "holders": (0, 2, "clients that hold a lock during the overload or the storm"),
 }
 
 

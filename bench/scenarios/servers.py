@@ -51,6 +51,7 @@ class Nodes(rig.Bed):  # type: ignore[misc]
         super().__init__(nodes, http=True, directory=conditions.directory, **more)
         self.programs = dict.fromkeys(self.nodes, program)
         self.conditions = conditions
+        self.entries: dict[int, list[str]] = {}  # by node, the command that enters its machine
         self.options += ["--rules", f"{self.certs.dir}/rules"] if has_rules and self.certs else []
         self.helpers = ExitStack()  # processes that end before the nodes
         self.distant_ports = conditions.distant(self.peer_ports, self.helpers) if conditions.round_trip_us else {}
@@ -67,9 +68,9 @@ class Nodes(rig.Bed):  # type: ignore[misc]
         ports = self.peer_ports | self.distant_ports
         return ["--cluster=bed", *(f"--peer={i}={self.hosts[i]}:{ports[i]}" for i in self.nodes)]
 
-    def host_command(self, _host: int, command: list[str]) -> list[str]:
+    def host_command(self, host: int, command: list[str]) -> list[str]:
         on_disk = [] if rig.TOOL in command else self.conditions.on_disk
-        return [*ENDS_WITH_US, *LOGIN_DESCRIPTORS, *on_disk, *command]
+        return [*self.entries.get(host, []), *ENDS_WITH_US, *LOGIN_DESCRIPTORS, *on_disk, *command]
 
     def cpu_seconds(self) -> float:
         return math.fsum(rig.cpu_seconds(node.process.pid) for node in self.nodes.values())

@@ -70,14 +70,15 @@ def print_run(title: str, figures: Figures) -> None:
     print(f"  {title}: {', '.join(remarks)}")
 
 
-def in_turns(rounds: int, runs: Mapping[str, Callable[[], Figures]]) -> dict[str, list[Figures]]:
+def in_turns(rounds: int, runs: Mapping[str, Callable[[], Figures]],
+             show: Callable[[str, Figures], None] = print_run) -> dict[str, list[Figures]]:
     """The runs alternate, so that a busy minute harms all. Their order alternates too, so that none is always first."""
     results: dict[str, list[Figures]] = {title: [] for title in runs}
     order = list(runs)
     for _ in range(rounds):
         for title in order:
             results[title].append(runs[title]())
-            print_run(title, results[title][-1])
+            show(title, results[title][-1])
         order.reverse()
     return results
 
