@@ -10,9 +10,9 @@ import time
 from rig import BUILD, stolen_seconds
 from scenarios.command import prepare_process
 
-from . import jobs, packages, servers, speed, versions, zones
+from . import jobs, lost_zone, packages, servers, speed, versions, zones
 from .languages import LANGUAGES
-from .options import NO_MICROMAMBA, read_options
+from .options import NO_MICROMAMBA, WITH_PACKAGES, read_options
 from .report import milliseconds, progress, table
 from .safety import Client, Safety
 
@@ -145,9 +145,14 @@ def test_packages(options):
     return packages.measure(options) if shutil.which("micromamba") else [f"The packages are not measured: {NO_MICROMAMBA}"]
 
 
+def test_lost_zone(options):
+    return lost_zone.measure(options) if shutil.which("micromamba") else [f"A lost zone is not measured: {NO_MICROMAMBA}"]
+
+
 def paragraphs(parts):
-    tests = {"faults": test_faults, "speed": test_speed, "zones": test_zones, "packages": test_packages, "jobs": jobs.measure}
-    uses_client = parts.keys() - {"packages", "jobs"}
+    tests = {"faults": test_faults, "speed": test_speed, "zones": test_zones, "lost_zone": test_lost_zone,
+             "packages": test_packages, "jobs": jobs.measure}
+    uses_client = not WITH_PACKAGES.issuperset(parts)
     if uses_client and not os.path.exists(CLIENT):
         sys.exit(f"{CLIENT} is missing: run `make compare`")
     load_average, stolen_before, start = os.getloadavg()[0], stolen_seconds(), time.monotonic()
@@ -164,8 +169,8 @@ def paragraphs(parts):
 
 
 def main():
-    parts = read_options(__doc__, {"faults": IN_FAULTS, "speed": UNFENCED, "zones": zones.RECIPES, "packages": list(LANGUAGES),
-                                   "jobs": jobs.LOCKS})
+    parts = read_options(__doc__, {"faults": IN_FAULTS, "speed": UNFENCED, "zones": zones.RECIPES,
+                                   "lost_zone": list(lost_zone.SERVICES), "packages": list(LANGUAGES), "jobs": jobs.LOCKS})
     prepare_process()
     written = []
     for paragraph in paragraphs(parts):  # at once, so that a later failure loses nothing

@@ -65,7 +65,7 @@ class Java(Language):
         super().__init__(scratch)
         self.jdk = conda("openjdk=25")
         jars = (installed("compare-java", [self.POM], self.install) / "jars").read_text()
-        self.with_peers = self.compiled(jars, "RedissonLoad", "CuratorLoad")
+        self.with_peers = self.compiled(jars, "RedissonLoad", "CuratorLoad", "CuratorOutage")
 
     def install(self, directory: Path) -> None:
         shutil.copy(self.POM, directory)
@@ -134,14 +134,21 @@ class Go(Language):
         self.programs = installed(f"compare-{building.GO.replace('=', '-')}", sources, self.install)
 
     def install(self, directory: Path) -> None:
-        building.go(self.MODULE, "build", "-ldflags=-s", "-o", directory, "./etcd", "./redsync")
+        building.go(self.MODULE, "build", "-ldflags=-s", "-o", directory, "./etcd", "./etcd-outage", "./redsync")
 
     def ours(self, package: Path) -> dict[str, Command]:
+        module = self.module_with(package)
+        building.go(module, "vet", "./...")
+        return self.built(module, "fencelock")
+
+    def module_with(self, package: Path) -> Path:
         module = shutil.copytree(self.MODULE, self.new_directory() / "go")
         building.go(module, "mod", "edit", "-replace", f"{building.MODULE}={package}")
-        building.go(module, "vet", "./...")
+        return Path(module)
+
+    def built(self, module: Path, program: str) -> dict[str, Command]:
         for tag in self.TAGS.values():
-            building.go(module, "build", f"-tags={tag}", "-ldflags=-s", "-o", f"program{tag}", "./fencelock")
+            building.go(module, "build", f"-tags={tag}", "-ldflags=-s", "-o", f"program{tag}", f"./{program}")
         return {style: [module / f"program{tag}"] for style, tag in self.TAGS.items()}
 
     def peers(self, style: str) -> list[Peer]:

@@ -17,6 +17,7 @@ from rig.processes import TICK
 from scenarios import servers as shared
 
 from . import versions
+from .machines import Loopback
 
 ETCD = os.environ.get("ETCD") or "etcd"
 STARTED = set()  # the classes whose versions the output names
@@ -149,12 +150,12 @@ class Postgres(Servers):
 class Cluster(Servers):
     """Servers that elect a leader."""
 
-    def __init__(self, n=3, conditions=Conditions()):
+    def __init__(self, n=3, conditions=Conditions(), machines=Loopback()):
         super().__init__(range(1, n + 1))
-        self.conditions = conditions
+        self.conditions, self.machines = conditions, machines
         self.dir = tempfile.mkdtemp(prefix="fl-compare-", dir=conditions.directory)
         self.ports, self.peer_ports = (dict(zip(self.ids, free_ports(n))) for _ in range(2))
-        self.addresses = {i: f"127.0.0.1:{port}" for i, port in self.ports.items()}
+        self.addresses = {i: f"{machines.host(i)}:{port}" for i, port in self.ports.items()}
         self.processes, self.relay = {}, contextlib.ExitStack()
         self.distant_ports = conditions.distant(self.peer_ports, self.relay)  # where its peers reach each server
 
@@ -168,16 +169,18 @@ class Cluster(Servers):
         return wait_for(lambda: next((i for i in self.ids if self.leads(i)), None), "a leader")
 
     def start(self, i):
-        self.processes[i] = Server(*ENDS_WITH_US, *self.conditions.on_disk, *self.command(i))
+        self.processes[i] = Server(*self.machines.enter(i), *ENDS_WITH_US, *self.conditions.on_disk, *self.command(i))
 
     def crash(self, i):
         self.processes[i].close()
 
 
 class Fencelock(Servers):
-    def __init__(self, n=3, conditions=Conditions(), options=()):
+    def __init__(self, n=3, conditions=Conditions(), options=(), machines=Loopback(), program=DAEMON):
         super().__init__(range(1, n + 1))
-        self.bed = shared.Nodes(n, conditions=conditions, options=options)
+        self.bed = shared.Nodes(n, program, conditions, options=options)
+        self.bed.hosts = {i: machines.host(i) for i in self.ids}
+        self.bed.entries = {i: machines.enter(i) for i in self.ids}
         self.addresses = {i: self.bed.endpoints([i]) for i in self.ids}
 
     @staticmethod
@@ -208,10 +211,10 @@ class Etcd(Cluster):
 
     def command(self, i):
         client = f"http://{self.addresses[i]}"
-        peers = {j: f"http://127.0.0.1:{port}" for j, port in self.distant_ports.items()}
+        peers = {j: f"http://{self.machines.host(j)}:{port}" for j, port in self.distant_ports.items()}
         return [ETCD, "--name", f"n{i}", "--data-dir", os.path.join(self.dir, str(i)),
                 "--listen-client-urls", client, "--advertise-client-urls", client,
-                "--listen-peer-urls", f"http://127.0.0.1:{self.peer_ports[i]}",
+                "--listen-peer-urls", f"http://{self.machines.host(i)}:{self.peer_ports[i]}",
                 "--initial-advertise-peer-urls", peers[i],
                 "--initial-cluster", ",".join(f"n{j}={url}" for j, url in peers.items())]
 
@@ -226,8 +229,9 @@ class Etcd(Cluster):
 
 
 class ZooKeeper(Cluster):
-    def __init__(self, *arguments):
+    def __init__(self, *arguments, limits="initLimit=10\nsyncLimit=5"):
         super().__init__(*arguments)
+        self.limits = limits
         self.election_ports = dict(zip(self.ids, free_ports(len(self.ids))))
 
     @staticmethod
@@ -241,17 +245,17 @@ class ZooKeeper(Cluster):
             file.write(str(i))
         config = os.path.join(self.dir, f"{i}.cfg")
         with open(config, "w") as file:
-            file.write(f"tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir={directory}\nclientPort={self.ports[i]}\n"
-                       "clientPortAddress=127.0.0.1\nadmin.enableServer=false\nmaxClientCnxns=0\n")
+            file.write(f"tickTime=2000\n{self.limits}\ndataDir={directory}\nclientPort={self.ports[i]}\n"
+                       f"clientPortAddress={self.machines.host(i)}\nadmin.enableServer=false\nmaxClientCnxns=0\n")
             for j in self.ids:
                 port = self.peer_ports[j] if j == i else self.distant_ports[j]  # it listens at its own entry
-                file.write(f"server.{j}=127.0.0.1:{port}:{self.election_ports[j]}\n")
+                file.write(f"server.{j}={self.machines.host(j)}:{port}:{self.election_ports[j]}\n")
         return ["java", "-cp", "/etc/zookeeper/conf_example:/usr/share/java/zookeeper.jar",
                 "-Dzookeeper.root.logger=WARN,CONSOLE", "org.apache.zookeeper.server.quorum.QuorumPeerMain", config]
 
     def leads(self, i):
         try:
-            with socket.create_connection(("127.0.0.1", self.ports[i]), timeout=5) as connection:
+            with socket.create_connection((self.machines.host(i), self.ports[i]), timeout=5) as connection:
                 connection.sendall(b"srvr")
                 return b"Mode: leader" in connection.makefile("rb").read()
         except OSError:

@@ -1,4 +1,4 @@
-"""The packages' part of `make compare` runs with every client. No speed is judged."""
+"""The parts of `make compare` that use packages run with every client. No speed is judged."""
 import os
 import re
 import unittest
@@ -27,6 +27,15 @@ class Comparison(unittest.TestCase):
         text = output(COMPARE, "--brief", "--packages", "python", "--tier=fast", "--against", BUILD,
                       timeout=INSTALL_SECONDS)
         self.assertEqual(rows_of_ratios(text, 4), PAIRS[1:3])
+
+    def test_each_service_grants_locks_after_the_loss_of_a_zone(self):
+        text = output(COMPARE, "--brief", "--lost-zone", timeout=INSTALL_SECONDS)
+        if "needs user and network namespaces" in text:
+            self.skipTest(text.splitlines()[0])
+        rows = re.findall(r"(?m)^\| (\w+), .*\| \d+ of 10 +\| \d+ +\| ([\d.]+) s", text)
+        self.assertEqual([service for service, _ in rows], ["etcd", "ZooKeeper", "Fencelock", "Fencelock"] * 2)
+        # No service notices a silent leader this soon, but Fencelock does notice a closed connection.
+        self.assertGreater(min(float(wait) for _, wait in rows[4:]), 0.3)
 
     def test_bad_input_is_named(self):
         self.assertIn("is not built", run(COMPARE, "--against", f"{ROOT}/docs", code=2).stderr)
