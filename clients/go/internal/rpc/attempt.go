@@ -37,7 +37,10 @@ func (c *Channel) noteFailure(endpoint string, err error) {
 	if fault.Has(err, fault.TLS) {
 		code = fault.TLS
 	}
-	c.failure = fault.New(code, "", "no endpoint can be reached: %s: %v", endpoint, err)
+	// A wrong certificate needs a person, so a node that happens to be down must not hide it.
+	if code == fault.TLS || !fault.Has(c.failure, fault.TLS) || endpoint == c.failedAt {
+		c.failure, c.failedAt = fault.New(code, "", "no endpoint can be reached: %s: %v", endpoint, err), endpoint
+	}
 	c.wakeCallers()
 }
 

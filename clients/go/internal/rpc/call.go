@@ -121,6 +121,9 @@ func (l *Link) exchange(ctx context.Context, method string, request any, receive
 }
 
 func (l *Link) broken(err error) error {
+	if l.ctx.Err() != nil { // net/http would only report a closed socket
+		return fault.New(fault.Unreachable, "", "%s did not answer, and the client has closed the connection", l.endpoint)
+	}
 	return fault.New(fault.Unreachable, "", "%s did not answer: %v", l.endpoint, err)
 }
 

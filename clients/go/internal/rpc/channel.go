@@ -44,12 +44,13 @@ type Channel struct {
 	cluster  Cluster
 	resolver *Resolver
 
-	mutex   sync.Mutex
-	link    *Link // nil: none
-	kept    *Link // a silent attempt to connect; nil: none
-	race    race
-	changed chan struct{} // closed when an attempt has an answer, or fails
-	failure error         // of the last attempt; nil: it succeeded
+	mutex    sync.Mutex
+	link     *Link // nil: none
+	kept     *Link // a silent attempt to connect; nil: none
+	race     race
+	changed  chan struct{} // closed when an attempt has an answer, or fails
+	failure  error         // of the last attempt; nil: it succeeded
+	failedAt string        // the endpoint of that attempt
 }
 
 // NewChannel returns a channel whose connections end with ctx.
