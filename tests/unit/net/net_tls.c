@@ -431,7 +431,7 @@ TEST(silent_connections_do_not_block_others)
     tear_down(&rig);
 }
 
-/* No handshake is computed for a client that has disconnected. */
+/* No handshake is computed for a client that has disconnected, and it does not count as refused. */
 TEST(no_handshake_for_disconnected_clients)
 {
     static const uint8_t begun[] = {0x16, 0x03, 0x01, 0x00, 0x02, 0x00, 0x00}; /* no hello */
@@ -444,8 +444,9 @@ TEST(no_handshake_for_disconnected_clients)
     assert_int_equal(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
     assert_int_equal(write(fd, begun, sizeof begun), sizeof begun);
     close(fd);
-    RUN_UNTIL(&rig, rig.n_refused > 0);
-    assert_string_equal(rig.refused, "the peer closed the connection during the TLS handshake");
+    RUN_UNTIL(&rig, rig.server.is_closed);
+    assert_string_equal(rig.server.why, "the peer closed the connection during the TLS handshake");
+    assert_int_equal(rig.n_refused, 0);
     dial(&rig, NULL);
     RUN_UNTIL(&rig, rig.server.is_open);
     tear_down(&rig);
