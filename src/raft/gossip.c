@@ -265,7 +265,7 @@ struct fl_gossip_view fl_gossip_look(const struct fl_gossip *gossip, uint64_t no
                                      const struct fl_member_info *members, unsigned n)
 {
     struct fl_gossip_view view = {.level = fl_format_level};
-    unsigned voters = 0, n_spacious = 0;
+    unsigned voters = 0, n_spacious = 0, n_short = 0;
 
     for (unsigned i = 0; i < n; i++) {
         bool is_self = members[i].id == gossip->ours.disk.server;
@@ -279,11 +279,13 @@ struct fl_gossip_view fl_gossip_look(const struct fl_gossip *gossip, uint64_t no
             continue;
         voters++;
         view.lacks_memory = view.lacks_memory || news.lacks_memory;
+        n_short += news.is_full || news.lacks_memory;
         if (news.is_full || news.lacks_memory || (!is_self && now_ms >= heard_ms + NEWS_MAX_MS))
             continue;
         n_spacious++;
     }
-    view.is_short_of_space = n_spacious <= voters / 2;
+    /* Silence alone fills no disk: after a stall, a leader is elected before any news arrives. */
+    view.is_short_of_space = n_short != 0 && n_spacious <= voters / 2;
     return view;
 }
 

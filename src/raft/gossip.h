@@ -93,7 +93,8 @@ bool fl_gossip_lacks_ready_voter(const struct fl_gossip *gossip, uint64_t leader
 /* The leader's summary. */
 struct fl_gossip_view {
     uint16_t level;         /* the highest format level that all members support */
-    bool is_short_of_space; /* no reachable majority of voters has disk space and memory */
+    bool is_short_of_space; /* a voter lacks disk space or memory, and no reachable majority has
+                               both */
     bool lacks_memory;      /* at least one voter is short of memory */
 };
 struct fl_gossip_view fl_gossip_look(const struct fl_gossip *gossip, uint64_t now_ms,

@@ -62,6 +62,17 @@ static void hear(struct fl_gossip *gossip, uint64_t now_ms, uint64_t from,
     fl_buf_deinit(&buf);
 }
 
+TEST(silent_voters_are_no_shortage_unless_another_one_is_full)
+{
+    struct fl_gossip gossip = {.ours.disk.server = 1};
+
+    hear(&gossip, 1000, 2, (struct fl_gossip_news){0});
+    hear(&gossip, 1000, 3, (struct fl_gossip_news){0});
+    assert_false(fl_gossip_look(&gossip, 5000, 4900, members, 4).is_short_of_space);
+    hear(&gossip, 5000, 2, (struct fl_gossip_news){.is_full = true});
+    assert_true(fl_gossip_look(&gossip, 5000, 4900, members, 4).is_short_of_space);
+}
+
 TEST(only_other_voters_with_fresh_news_of_a_good_disk_can_write_for_us)
 {
     const struct fl_gossip_news good = {0}, full = {.is_full = true}, hangs = {.hangs = true};
