@@ -41,11 +41,16 @@ function fenceIndentedCode({ tokens }) {
 const slugify = (heading) => heading.toLowerCase().replace(/[^\p{L}\p{N}_ -]/gu, "").replaceAll(" ", "-");
 
 /**
- * Ranks history and pages for contributors lower. VitePress sends this function's text to the browser,
- * so it can use nothing else in this file.
+ * Ranks history and pages for contributors lower, except for their titles. VitePress sends this
+ * function's text to the browser, so it can use nothing else in this file.
  * @param {string} address
+ * @param {string} _term
+ * @param {{titles: string[]}} section with the headings above it
  */
-const boostDocument = (address) => (/\/(CHANGELOG|ARCHITECTURE|old-releases|internals|src|tests)[/.]/.test(address) ? 0.2 : 1);
+const boostDocument = (address, _term, { titles }) => {
+  const isBackground = /\/(CHANGELOG|ARCHITECTURE|old-releases|internals|src|tests)[/.]/.test(address);
+  return isBackground && titles.length > 0 ? 0.2 : 1;
+};
 
 /**
  * A result must contain each term, so this drops the filler words of a question. It also unites the

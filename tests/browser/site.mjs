@@ -18,6 +18,7 @@ const SEARCHES = {
   "how to choose a TTL": "docs/reference/failover.html#choose-a-ttl",
   "getting started": "docs/guide/tutorial.html",
   "postgres": "docs/reference/postgresql.html",
+  "old releases": "docs/operations/old-releases.html",
 };
 const PAGES = readdirSync(SITE_HTML, { recursive: true }).filter((file) => file.endsWith(".html") && file !== "404.html");
 
@@ -93,6 +94,11 @@ describe("the site", () => {
     const links = await page.locator(".VPSidebar a").evaluateAll((all) => all.map(({ href }) => href));
     assert.equal(links[0], `${home}docs/guide/tutorial.html`);
     assert.deepEqual(PAGES.filter((file) => /^(docs\/\w+|clients)\//.test(file) && !links.includes(home + file)), []);
+  }));
+
+  test("on a laptop, the front page's code needs no scrolling", () => visit({ viewport: SCREENS.laptop }, async (page) => {
+    const hidden = await page.locator("main pre").evaluateAll((all) => all.map((code) => code.scrollWidth - code.clientWidth));
+    assert.deepEqual(new Set(hidden), new Set([0]));
   }));
 
   for (const [screen, viewport] of Object.entries(SCREENS)) {
