@@ -58,7 +58,13 @@ function isLiving(task) {
   }
 }
 
+/** V8 keeps property names in a native table, which would look like a leak if it doubled between two measurements. */
+function enlargeStringTable() {
+  globalThis.keptNames = Object.fromEntries(Array.from({ length: 100000 }, (_, i) => [`name${i}`, true]));
+}
+
 function resources() {
+  globalThis.gc(); // a collection at another time could hide a leak
   const mallinfo = koffi.load(null).func("mallinfo2", koffi.struct({ sizes: koffi.array("size_t", 10) }), []);
   const threads = fs.readdirSync("/proc/self/task").filter(isLiving).length;
   const descriptors = fs.readdirSync("/proc/self/fd").length;
@@ -67,6 +73,7 @@ function resources() {
 }
 
 async function main() {
+  enlargeStringTable();
   await run("returns");
   console.log(JSON.stringify(resources()));
   for (const end of Object.keys(ENDS)) {

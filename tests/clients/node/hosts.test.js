@@ -74,7 +74,7 @@ for (const [activity, script] of Object.entries(ACTIVITIES)) {
 }
 
 test("a thread that has ended leaves no callback, thread, descriptor or native memory of the package", () => {
-  const output = execFileSync(process.execPath, [path.join(__dirname, "ended_workers.js")], { timeout: 200000 });
+  const output = execFileSync(process.execPath, ["--expose-gc", path.join(__dirname, "ended_workers.js")], { timeout: 200000 });
   const [first, ...later] = output.toString().trim().split("\n").map((line) => JSON.parse(line));
   assert.equal(later.length, 5);
   later.reduce((before, after) => {
