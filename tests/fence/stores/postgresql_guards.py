@@ -1,5 +1,8 @@
 """Guards through changes of the schema, the keys that they read, and serializable holders."""
+import contextlib
 import os
+
+from psycopg2.errors import LockNotAvailable
 
 from fence.stores import postgresql_shop as shop
 from fence.stores.postgresql_shop import (ACCOUNT_GUARD, CLAIM, DEBIT, KIT, KIT_0_5, LIST, LISTED, PARTITIONS, SWAP,
@@ -133,11 +136,22 @@ class SchemaChanges(shop.Case):
             SELECT pg_stat_get_xact_function_calls('fencelock.demand_guard'::regproc)"""), [(2,)])
 
     def test_a_new_key_does_not_wait_for_another_migration(self):
-        self.migrate("CREATE TABLE invoice (payer int)")
-        self.connect("migrations")("BEGIN;" + KIT)
+        self.migrate("CREATE TABLE invoice (payer int); CREATE TABLE refund (payee int)")
+        self.connect("migrations")("BEGIN; SELECT fencelock.add_guard('refund', 'INSERT', 'account/', 'payee')")
         self.migrate("SELECT fencelock.add_guard('invoice', 'INSERT', 'account/', 'payer')")
         self.assertIn("compile_keys()", self.migrate.warnings)
         self.assert_guarded("INSERT INTO invoice VALUES (7)")
+
+    def test_a_new_guard_waits_for_an_open_load_no_longer_than_the_guides_timeout(self):
+        self.migrate("SELECT fencelock.drop_guard('account', 'fencelock_update_of_balance_by_id')")
+        load = self.connect("migrations")
+        load("BEGIN;" + KIT)
+        with contextlib.suppress(LockNotAvailable):  # only newer releases of PostgreSQL lock a replaced function
+            self.migrate(ACCOUNT_GUARD.replace("5s", "100ms"))
+        self.app(CLAIM + DEBIT)
+        load("COMMIT")
+        self.migrate(ACCOUNT_GUARD)
+        self.assert_guarded()
 
 
 class Keys(shop.Case):
