@@ -39,8 +39,7 @@ class Load:
     """A generator whose sessions are all open. It ends with its servers. load.c lists its runs and figures."""
 
     def __init__(self, servers: Nodes | Redis, sessions: int, connections: int | None = None, ttl_ms: int = 10000,
-                 through: list[int] | None = None, program: str = f"{rig.BUILD}/bench/load/load",
-                 **more: Any) -> None:
+                 through: list[int] | None = None, program: str = f"{rig.BUILD}/bench/load/load") -> None:
         connections = min(connections or sessions, sessions)
         if resource.getrlimit(resource.RLIMIT_NOFILE)[0] < connections + SPARE_DESCRIPTORS:
             raise SystemExit(f"{connections:,} connections need more file descriptors: raise `ulimit -Hn`")
@@ -48,7 +47,7 @@ class Load:
         self.process = servers.helpers.enter_context(rig.Process(
             *ENDS_WITH_US, program, servers.tier, servers.endpoints(through), sessions, connections,
             min(connections, len(IDENTITIES)), ttl_ms, *([servers.certs.dir] if servers.certs else []),
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, **more))
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         self.run("closed", sessions, CONNECTING_AT_ONCE_TLS if servers.certs else CONNECTING_AT_ONCE)
 
     def begin(self, kind: str, count: int, pace: int) -> None:
@@ -112,10 +111,10 @@ def latencies(figures: Figures, what: str = "grants") -> str:
 class ToolLoad:
     """A running `fencelock bench`."""
 
-    def __init__(self, nodes: Nodes, seconds: float, *options: object, **more: Any) -> None:
+    def __init__(self, nodes: Nodes, seconds: float, *options: object) -> None:
         self.nodes, self.seconds, self.cpu_before = nodes, math.ceil(seconds), nodes.cpu_seconds()
         self.ticks_before = read_ticks()
-        self.process = nodes.start_beside("bench", "--json", "--seconds", self.seconds, *options, **more)
+        self.process = nodes.start_beside("bench", "--json", "--seconds", self.seconds, *options)
 
     def finish(self) -> Figures:
         result = json.loads(self.process.stdout.read() or "null")

@@ -1,12 +1,10 @@
 """More load than five nodes can process, and its effect on other clients. The load runs on the last processor."""
-import functools
 import os
 import statistics
 import time
 from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any
 
 import rig
 
@@ -19,6 +17,8 @@ QUIET_RATE = 4 * QUIET
 PEAK_IN_FLIGHT = 4096
 WARM_UP_S = 2  # until the cluster knows that it is overloaded
 FLOODS = {"polite-flood": "clients that wait before a retry", "flood": "clients that do not"}
+PROCESSORS = sorted(os.sched_getaffinity(0))
+NODE_PROCESSORS, LOAD_PROCESSORS = PROCESSORS[:-1] or PROCESSORS, PROCESSORS[-1:]
 
 
 def has_recovered(nodes: Nodes) -> bool:
@@ -26,15 +26,22 @@ def has_recovered(nodes: Nodes) -> bool:
 
 
 @contextmanager
-def cluster(options: Namespace) -> Iterator[tuple[Nodes, dict[str, Any]]]:
-    """The nodes, and the arguments that put a process on its processor. Commands hold locks all the time."""
-    processors = sorted(os.sched_getaffinity(0))
-    with ExitStack() as stack:
-        stack.callback(os.sched_setaffinity, 0, processors)
-        os.sched_setaffinity(0, processors[:-1] or processors)
-        nodes = stack.enter_context(Nodes())
+def running_on(processors: list[int]) -> Iterator[None]:
+    """Processes that start in this block inherit these processors."""
+    before = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, processors)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, before)
+
+
+@contextmanager
+def cluster(options: Namespace) -> Iterator[Nodes]:
+    """Commands hold locks all the time."""
+    with running_on(NODE_PROCESSORS), Nodes() as nodes:
         holders = [nodes.hold(f"held/{i}", "--ttl", f"{options.ttl_ms}ms") for i in range(options.holders)]
-        yield nodes, {"preexec_fn": functools.partial(os.sched_setaffinity, 0, processors[-1:])}
+        yield nodes
         ended = time.monotonic()
         rig.wait_for(lambda: has_recovered(nodes), "the cluster to recover")
         print(f"recovered within {time.monotonic() - ended:.1f} s, including two seconds of measurement")
@@ -59,11 +66,12 @@ def print_flood(title: str, loud: Figures, quiet: Figures) -> None:
           f"cores: nodes {loud['server cores']:.2f}, generator {loud['generator cores']:.2f}")
 
 
-def goodput(options: Namespace, nodes: Nodes, apart: dict[str, Any], kind: str, pace: int) -> float | None:
+def goodput(options: Namespace, nodes: Nodes, kind: str, pace: int) -> float | None:
     """Grants a second that came within a second of their planned time. None: not measured."""
     try:
         with ExitStack() as stack:
-            loud, quiet = (Load(nodes, sessions, **apart) for sessions in (LOUD, QUIET))
+            with running_on(LOAD_PROCESSORS):
+                loud, quiet = (Load(nodes, sessions) for sessions in (LOUD, QUIET))
             for load in loud, quiet:
                 stack.callback(load.process.kill)
             loud.begin(kind, ENDLESS, pace)
@@ -85,13 +93,13 @@ def goodput(options: Namespace, nodes: Nodes, apart: dict[str, Any], kind: str, 
 def flood(options: Namespace) -> None:
     """many times the peak rate, beside eight quiet clients; "in time" is a grant within a second"""
     shares: dict[str, list[float]] = {kind: [] for kind in FLOODS}
-    with cluster(options) as (nodes, apart):
+    with cluster(options) as nodes:
         for _ in range(options.rounds):
-            peak = goodput(options, nodes, apart, "closed", PEAK_IN_FLIGHT)
+            peak = goodput(options, nodes, "closed", PEAK_IN_FLIGHT)
             if peak is None:
                 continue
             for kind in FLOODS:
-                rate = goodput(options, nodes, apart, kind, max(1000, round(options.times * peak)))
+                rate = goodput(options, nodes, kind, max(1000, round(options.times * peak)))
                 shares[kind] += [] if rate is None else [share(rate, peak)]
         for kind, rounds in shares.items():
             if rounds:
@@ -102,12 +110,12 @@ def flood(options: Namespace) -> None:
 @scenario(None, clients=300, seconds=10, holders=20, ttl_ms=10000)
 def hot(options: Namespace) -> None:
     """many clients that compete for one lock, beside a hundred others"""
-    with cluster(options) as (nodes, apart):
+    with cluster(options) as nodes, running_on(LOAD_PROCESSORS):
         def others() -> str:
-            return summary(ToolLoad(nodes, options.seconds, "--rate", 400, "--connections", 100, **apart).finish())
+            return summary(ToolLoad(nodes, options.seconds, "--rate", 400, "--connections", 100).finish())
 
         print(f"100 clients: {others()}")
         contenders = ToolLoad(nodes, options.seconds + 2, "--clients", options.clients, "--names", 1,
-                              "--connections", min(options.clients, 250), **apart)
+                              "--connections", min(options.clients, 250))
         print(f"100 clients, under contention: {others()}")
         print(f"{options.clients} clients, one lock: {summary(contenders.finish())}")

@@ -134,10 +134,10 @@ class Nodes(rig.Bed):  # type: ignore[misc]
         if write_us < self.conditions.sync_us[0]:
             raise SystemExit(f"the nodes' disks are not slow: a write of the log took {write_us:.0f} us on average")
 
-    def start_beside(self, *arguments: object, **more: Any) -> Any:
+    def start_beside(self, *arguments: object) -> Any:
         """The tool, with pipes for its input and output."""
         return self.helpers.enter_context(
-            self.start_tool(*arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, **more))
+            self.start_tool(*arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
 
     def hold(self, name: str, *options: object) -> Any:
         """A command that holds the lock until its input ends. Its exit code is 0 unless it lost the lock."""

@@ -40,6 +40,8 @@ RULES = [
     Rule("the credential must not outlast its tab: use sessionStorage",
          r"src/http/dashboard/.*", r"localStorage.*credential|document\.cookie",
          'localStorage.setItem("credential", a)', {}),
+    Rule("a fork can wait forever for the threads of grpcio: start the program through prlimit, setpriv or env",
+         r"(bench|tests/(?!lint/)).*\.py", r"\bpreexec_fn\b", "run(tool, preexec_fn=limit)", {}),
 ]
 
 

@@ -2,9 +2,7 @@
 import os
 import pathlib
 import re
-import resource
 import shutil
-import signal
 import socket
 import subprocess
 import tempfile
@@ -16,11 +14,8 @@ SMALL = ["--disk-reserve", "4MiB"]
 NOBODY = 65534
 
 
-def limit_files_to(size):
-    def limit():
-        signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
-        resource.setrlimit(resource.RLIMIT_FSIZE, (size, size))
-    return limit
+def tool_with_file_limit(size, *words, **more):
+    return run("env", "--ignore-signal=XFSZ", "prlimit", f"--fsize={size}", TOOL, *words, **more)
 
 
 def setUpModule():
@@ -168,13 +163,13 @@ class FullDisk(Case):
     def test_a_failed_credential_leaves_the_file_as_it_was(self):
         self.file.write_text("# no newline")
         self.assert_fails(TOOL, "credential", "ops", "--add", self.file)
-        done = tool("credential", "ops", "--add", self.file, code=70, preexec_fn=limit_files_to(30))
+        done = tool_with_file_limit(30, "credential", "ops", "--add", self.file, code=70)
         self.assertIn("will not work", done.stderr)
         self.assertEqual(self.file.read_text(), "# no newline")
 
     def test_a_failed_cert_can_be_repeated(self):
         for name in "with-the-ca", "second":
-            done = tool("cert", name, "--dir", self.dir, code=70, preexec_fn=limit_files_to(400))
+            done = tool_with_file_limit(400, "cert", name, "--dir", self.dir, code=70)
             self.assertRegex(done.stderr, r"cannot write .*\.crt")
             tool("cert", name, "--dir", self.dir)
 
@@ -228,7 +223,7 @@ class Recovery(Case):
         self.data.chmod(0)
         program, user = shutil.copy(DAEMON, self.dir), os.geteuid() or NOBODY  # root may open anything
         for options in ["--config", self.config], ["--check-backup", self.data]:
-            self.assertRegex(run(program, *options, code=1, user=user).stderr,
+            self.assertRegex(run("setpriv", f"--reuid={user}", program, *options, code=1).stderr,
                              f"permission denied.*chown -R {user} {self.data}")
 
 
