@@ -14,6 +14,7 @@ const MODES = {
   lease: { lease: 600000 }, plain: {},
 };
 const THROWN = new Error("of the work");
+const INPUT = fs.openSync("/dev/stdin"); // in Node.js 18, loading mysql2 makes descriptor 0 non-blocking
 const clients = {}, locks = {};
 let driver, store, database, framework, form, latestLoss, latestRefusal, latestError;
 
@@ -142,7 +143,7 @@ function answerError(error) {
 function serve(connection) {
   const line = Buffer.alloc(4096); // the next line comes only after the answer
   for (;;) {
-    const [command, ...fields] = line.toString("utf8", 0, fs.readSync(0, line)).slice(0, -1).split("\t");
+    const [command, ...fields] = line.toString("utf8", 0, fs.readSync(INPUT, line)).slice(0, -1).split("\t");
     if (command === "") process.exit();
     if (command === "return") return undefined;
     if (command === "throw") throw THROWN;
