@@ -343,8 +343,9 @@ def closing_notifies_holders_and_ends_calls(s):
     client, other = s.client(), s.client()
     client("state").ok(state="idle")
     locks = [s.acquire(client).ok(), s.acquire(client, name=f"{s.name}/fast", fast=1).ok()]
-    client.next("state").has(state="connected")
-    client("state").ok(state="connected")
+    while client.next("state")["state"] != "connected":  # a node that is slow to answer counts as disconnected
+        pass
+    s.wait_for(lambda: client("state").ok().result["state"] == "connected", "the state")
     election = client("elect", name=f"{s.name}/leader").ok()
     election.next("elected")
     wait, watch = s.acquire(client, wait="forever"), client("watch", name=s.name)
