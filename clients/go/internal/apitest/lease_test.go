@@ -16,16 +16,19 @@ import (
 func TestALeaseIsTrustedFromItsRequestAndWithAMargin(t *testing.T) {
 	const delay = 200 * time.Millisecond
 	var requested atomic.Value // when the latest request for the lease had left the client
+	// The gate looks for the ID, because the probe that a new client sends beside its wait also has the name.
+	id := fencelock.NewLeaseID()
 	g := newGate(t)
 	g.Lock()
 	g.inspect = func(request []byte) {
-		if bytes.Contains(request, []byte(t.Name())) {
+		if bytes.Contains(request, []byte(id)) {
 			requested.Store(time.Now())
 			time.Sleep(delay)
 		}
 	}
 	g.Unlock()
-	lock := acquire(t, connect(t, fencelock.Options{Endpoints: g.endpoint}), t.Name(), fencelock.Lease(time.Hour))
+	client := connect(t, fencelock.Options{Endpoints: g.endpoint})
+	lock := acquire(t, client, t.Name(), fencelock.Lease(time.Hour), fencelock.LeaseID(id))
 	expectAtMost := func(length time.Duration) {
 		t.Helper()
 		trusted := time.Since(requested.Load().(time.Time)) + lock.Remaining()
