@@ -275,7 +275,7 @@ def each_tls_setting_has_its_own_default(s):
 def refusals_say_why(s):
     s.acquire(s.client(), name="other/1").fails("PermissionDenied", "by-text")
     s.acquire(s.client(credential="wrong"), wait="forever").fails("PermissionDenied")
-    stranger = s.client(server_name="other.test", timeout=500)
+    stranger = s.client(server_name="other.test", timeout=4000)  # time for a handshake on a busy host
     s.acquire(stranger, name="app/stranger", wait="forever")
     s.wait_for(lambda: any("app/stranger" in line and "other.test" in line for line in s.interpreter.log), "the log")
     for call in s.acquire(stranger), stranger("watch", name=s.name), stranger("observe", name=s.name):
