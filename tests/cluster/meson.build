@@ -195,7 +195,7 @@ foreach name, spec : {
         suite: ['cluster', spec[3]], timeout: 300 + 5 * spec[1], priority: spec[1])
 endforeach
 
-test('bench_stalls', bench_run, args: ['--brief', '--against=none', 'stalls', 'restart', 'jobs'],
+test('bench_stalls', bench_run, args: ['--brief', '--against=none', '--clients=3', 'stalls', 'restart', 'jobs'],
     env: rig_environment, depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs, netbox],
     suite: ['cluster', 'long'], timeout: 600)
 
