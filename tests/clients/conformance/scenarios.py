@@ -343,9 +343,11 @@ def closing_notifies_holders_and_ends_calls(s):
     client, other = s.client(), s.client()
     client("state").ok(state="idle")
     locks = [s.acquire(client).ok(), s.acquire(client, name=f"{s.name}/fast", fast=1).ok()]
-    while client.next("state")["state"] != "connected":  # a node that is slow to answer counts as disconnected
-        pass
-    s.wait_for(lambda: client("state").ok().result["state"] == "connected", "the state")
+    change = client.next("state")
+    if change["state"] == "disconnected":  # the first answer of the node was slow
+        change = client.next("state")
+    change.has(state="connected")
+    client("state").ok(state="connected")
     election = client("elect", name=f"{s.name}/leader").ok()
     election.next("elected")
     wait, watch = s.acquire(client, wait="forever"), client("watch", name=s.name)
