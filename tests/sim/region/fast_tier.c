@@ -22,6 +22,7 @@ struct belief {
     uint64_t list_lost_us; /* only unary clients depend on their list */
 };
 #define BELIEFS_MAX (REGION_APPS_MAX * APP_WORKERS_MAX + FAST_CALLERS)
+#define SEAL_MS     (24 * 3600 * 1000)
 
 static uint64_t between(const struct fast_tier *tier, uint64_t low, uint64_t high)
 {
@@ -366,24 +367,39 @@ static void check_wrong_gateway(struct fast_tier *tier)
         replica_start(&g->replicas[i]);
     region_run(g, 2 * ttl_us(tier));
     drain(tier, host);
-    region_run(g, 3 * ttl_us(tier) + delay_us(tier));
 }
 
-static const char *server_with_key(struct fast_tier *tier, const char *key)
+/* If a fault hides the answer to an unmark, the mark may live on. Its seal must then stay for the
+ * day that list.lua gives it (K6). */
+static bool is_seal_from_before(const struct redis *redis, const struct redis_key *list,
+                                uint64_t calm_since_us)
 {
-    for (unsigned i = 0; i < tier->n_servers; i++)
-        if (redis_key(&tier->servers[i], key) != NULL)
-            return tier->servers[i].process.name;
-    return NULL;
+    return list->n_members == 1 && list->members[0].score == 0 &&
+           strtoll(list->members[0].text, NULL, 10) > 0 && list->until_ms != 0 &&
+           list->until_ms <= process_ms_at(&redis->process, calm_since_us) + SEAL_MS;
+}
+
+static void check_list_is_gone(struct fast_tier *tier, const char *name, uint64_t calm_since_us)
+{
+    for (struct redis *redis = tier->servers; redis < tier->servers + tier->n_servers; redis++) {
+        const struct redis_key *list = redis_key(redis, name);
+
+        if (list != NULL && !is_seal_from_before(redis, list, calm_since_us))
+            timeline_fail(tier->region->time, "K1: %s outlives its session on %s", name,
+                          redis->process.name);
+    }
 }
 
 static void check_crash(struct fast_tier *tier)
 {
     struct region *g = tier->region;
     struct belief all[BELIEFS_MAX];
-    size_t n = collect_beliefs(tier, all);
     char lists[FAST_CALLERS][FL_FAST_KEY_SIZE];
+    uint64_t calm_since_us = g->time->now_us;
+    size_t n;
 
+    region_run(g, 3 * ttl_us(tier) + delay_us(tier));
+    n = collect_beliefs(tier, all);
     region_enter(g, "all clients crash");
     region_stop_clients(g);
     for (unsigned i = 0; i < FAST_CALLERS; i++) {
@@ -398,9 +414,7 @@ static void check_crash(struct fast_tier *tier)
                           all[i].process->name);
     region_run(g, 4 * ttl_us(tier));
     for (unsigned i = 0; i < FAST_CALLERS; i++)
-        if (server_with_key(tier, lists[i]) != NULL)
-            timeline_fail(g->time, "K1: %s outlives its session on %s", lists[i],
-                          server_with_key(tier, lists[i]));
+        check_list_is_gone(tier, lists[i], calm_since_us);
 }
 
 /* --- Life --- */
