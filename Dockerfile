@@ -3,7 +3,7 @@
 ARG BASE=debian:13-slim
 FROM $BASE AS build
 WORKDIR /fencelock
-COPY scripts/install-deps scripts/check-deps scripts/debian-mirror scripts/
+COPY scripts/install-deps scripts/check-deps scripts/debian-mirror scripts/without-services scripts/
 RUN apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends ca-certificates && \
     scripts/install-deps
 COPY . .

@@ -27,8 +27,8 @@ class Dependencies(Case):
             "(docs/operations/install.md#without-root)"]))
 
     def test_a_client_installs_only_what_it_needs(self):
-        path = self.programs_without(*APT, "node", "pkg-config")
-        for name, text in {"dpkg-query": "exit 1", "apt-get": 'echo "$@"', "sudo": 'exec "$@"'}.items():
+        path = self.programs_without(*APT, "id", "node", "pkg-config")
+        for name, text in {"dpkg-query": "exit 1", "apt-get": "", "id": "echo 1000", "sudo": 'echo "$@"'}.items():
             write_script(path / name, text)
         watched = {"libuv1-dev", "python3-pip", "npm", "libjna-java", "libjansson-dev", "postgresql"}
         for language, own in {"python": ["python3-pip"], "node": ["npm"], "java": ["libjna-java"], "go": []}.items():
@@ -99,6 +99,42 @@ class WithApt(Case):
         self.assertIn("--no-install-recommends meson node-llhttp\n",
                       self.install("ubuntu 24.04", "raft", "libllhttp", "meson"))
         self.assertEqual(self.install("ubuntu 24.04", "raft"), "install-deps: all dependencies are installed\n")
+
+
+class WithoutServices(Case):
+    """On a made-up /etc. no_services.py installs the real packages, on a machine that boots."""
+
+    def setUp(self):
+        self.root = self.directory()
+        text = (TOP / "scripts/without-services").read_text()
+        self.script = self.root / "without-services"
+        self.script.write_text(text.replace("/etc/", f"{self.root}/etc/").replace("/run/", f"{self.root}/run/"))
+        write_script(self.root / "update-rc.d", f'[ "$2" = disable ] && rm {self.root}/etc/rc?.d/S??"$1"')
+        self.own = ["etc/rc2.d/S01own", "etc/systemd/system/multi-user.target.wants/own.service"]
+        output("sh", "-ec", self.enabling(*self.own), cwd=self.root)
+
+    def enabling(self, *links):
+        return "".join(f"mkdir -p {os.path.dirname(link)}; ln -s /a/service {link}\n" for link in links)
+
+    def links_after(self, installation, code):
+        run("bash", self.script, "sh", "-ec", installation, cwd=self.root, code=code,
+            env={"PATH": f"{self.root}:{os.environ['PATH']}"})
+        return sorted(str(path.relative_to(self.root)) for path in self.root.rglob("*") if path.is_symlink())
+
+    def test_new_services_are_disabled_however_the_installation_ends(self):
+        new = self.enabling("etc/rc2.d/S01new", "etc/rc5.d/S01new", "etc/systemd/system/alias.service",
+                            "etc/systemd/system/timers.target.wants/new.timer",
+                            "etc/systemd/user/sockets.target.wants/new.socket")
+        for ending, code in {"exit 0": 0, "exit 100": 100, "kill -INT $PPID": 130, "kill -HUP $PPID": 143}.items():
+            self.assertEqual(self.links_after(new + ending, code), self.own, ending)
+
+    def test_a_new_mask_stays(self):
+        mask = "etc/systemd/system/masked.service"
+        self.assertIn(mask, self.links_after(f"ln -s /dev/null {mask}", 0))
+
+    def test_systemctl_starts_nothing_meanwhile(self):
+        said = run("bash", self.script, "systemctl", "start", "no-such-unit.service", code=0).stderr
+        self.assertIn("ignoring command 'start'", said)
 
 
 if __name__ == "__main__":

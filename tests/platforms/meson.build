@@ -27,3 +27,8 @@ foreach name, needs : {
         depends: needs[2],
         suite: ['platforms'] + needs[0], protocol: 'exitcode', timeout: 120 + 2 * needs[1], priority: needs[1])
 endforeach
+test('no_services', python,
+    args: files('no_services.py'),
+    env: rig_environment + {'PYTHONPATH': meson.project_source_root() / 'tests/cluster/cli'},
+    depends: both_programs,
+    suite: ['platforms', 'long'], protocol: 'exitcode', timeout: 1200, priority: 400)
