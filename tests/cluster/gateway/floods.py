@@ -178,8 +178,8 @@ class Sessions:
     def test_a_thousand_sessions_outlive_every_flood(self):
         """None of their connections is closed, and the leader stays. The program ends when one is lost."""
         sessions = self.enterContext(Process(LOAD, "strict", self.bed.endpoints([self.leader]), SESSIONS, SESSIONS, 1,
-                                             30000, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                             env=self.bed.environment()))
+                                             30000, *([self.certs.dir] if self.certs else []),
+                                             stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         term = self.bed.statuses(self.leader)[self.leader]["term"]
         over, healthz = threading.Event(), []
 
@@ -302,6 +302,7 @@ class TlsFloods(Sessions, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.certs = Certs(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        cls.certs.make("service-000")  # the identity of the sessions
         super().setUpClass()
         cls.tls, cls.h2 = (ssl.create_default_context(cafile=cls.certs.ca) for _ in range(2))
         cls.h2.set_alpn_protocols(["h2"])
