@@ -36,14 +36,16 @@ check:
 	$(install)
 	@scripts/run-tests check
 
-# The tests of the product. SUITE: only these suites or tests (SUITE="unit partitions").
+# The product's core, in five minutes (tests/core.txt). SUITE: these suites or tests instead (SUITE="clients partitions").
 test:
 	$(install)
+	$(if $(SUITE),@target=$$(scripts/run-tests --needs $(SUITE)) && scripts/install-deps $$target)
 	@scripts/run-tests $(SUITE)
 
-# Before a merge, with `make test`: linters, sanitizers, seeded bugs and the tests of our tooling (SUITE as above).
+# Before a merge, with `make test`: all other short tests, linters, sanitizers and seeded bugs (SUITE: only these).
 test-extra:
 	$(install)
+	$(if $(SUITE),@target=$$(scripts/run-tests --needs extra $(SUITE)) && scripts/install-deps $$target)
 	@scripts/run-tests extra $(SUITE)
 
 # Before a release: both, and the long tests (SUITE as above). CONTINUE=1: only those that have not passed on this tree.

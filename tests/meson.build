@@ -1,5 +1,5 @@
 # A test's `priority` is the number of seconds that it takes: the longest start first.
-# The suites `bugs`, `lint` and `tooling` run in `make test-extra`, and the suite `long` in `make test-all` only.
+# `make test` runs what core.txt names, and `make test-extra` the rest. The suite `long` runs in `make test-all` only.
 
 # Only the programs that use one of these libraries need it: `make sim` configures the tests without them. Reading the list
 # of Debian's packages makes Meson look again after each installation.

@@ -419,6 +419,6 @@ class Troubles(unittest.TestCase):
 
 if __name__ == "__main__":
     if shutil.which(SERVER) is None:
-        print(f"{SERVER} is not installed: scripts/install-deps test")
+        print(f"{SERVER} is not installed: scripts/install-deps test-extra")
         sys.exit(77)
     unittest.main(verbosity=2)

@@ -84,6 +84,6 @@ class FenceTest(sql_fence.SqlFence, unittest.TestCase):
 
 if __name__ == "__main__":
     if postgres.bin_dir() is None:
-        print("PostgreSQL's server is not installed: scripts/install-deps test")
+        print("PostgreSQL's server is not installed: scripts/install-deps test-extra")
         sys.exit(77)
     unittest.main(verbosity=2)

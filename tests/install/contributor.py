@@ -63,6 +63,7 @@ class RunTests(SmallProject):
     def setUp(self):
         super().setUp()
         self.write("meson.build", PROJECT)
+        self.write("tests/core.txt", "passes # and not fails\n")
         self.write("meson_options.txt", "option('tests', type: 'boolean')")
         self.call("meson", "setup", "build", "-Dtests=false")  # as `make run` does
 
@@ -71,6 +72,13 @@ class RunTests(SmallProject):
 
     def test_finds_the_tests_of_a_tree_that_was_built_without_them(self):
         self.assertEqual(self.verdict("passes"), "1 passed, 0 failed")
+
+    def test_the_objects_of_make_run_are_kept(self):
+        self.write("meson.build", PROJECT.replace("'small')", "'small', 'c')\nexecutable('a', 'a.c')"))
+        self.write("a.c", "int main(void) { return 0; }\n")
+        self.call("ninja", "-C", "build")
+        self.call("scripts/run-tests")
+        self.assertIn("no work to do", self.call("ninja", "-C", "build").stdout)
 
     def test_reports_a_failure(self):
         self.assertEqual(self.verdict("unit", code=1), "1 passed, 1 failed")
@@ -126,6 +134,7 @@ class TestAll(Committed):
     def setUp(self):
         super().setUp()
         self.write("meson.build", IN_PARTS)
+        self.write("tests/core.txt", "unit\n")
         self.write("meson_options.txt", "option('tests', type: 'boolean')")
         self.write("note", NOTE).chmod(0o755)
         self.commit()
@@ -144,10 +153,24 @@ class TestAll(Committed):
     def test_each_short_test_belongs_to_one_of_the_two_targets(self):
         self.write("meson.build", IN_PARTS.replace("{", "{'a': 'lint', 'b': 'bugs', 'c': ['cluster', 'tooling'], "))
         self.call("scripts/run-tests")
-        self.assertEqual(self.ran(), ["build/core_order", "build/kinds", "build/net_loop"])
+        self.assertEqual(self.ran(), ["build/core_order", "build/net_loop"])
         self.assertFalse((self.tree / "build-asan").exists())
         self.call("scripts/run-tests", "extra")
-        self.assertEqual(self.ran(), ["build-asan/net_loop", "build/a", "build/b", "build/c"])
+        self.assertEqual(self.ran(), ["build-asan/net_loop", "build/a", "build/b", "build/c", "build/kinds"])
+
+    def test_make_test_runs_any_suite_and_installs_what_it_needs(self):
+        self.write("meson.build", IN_PARTS.replace("{", "{'a': 'lint', "))
+        self.write("scripts/install-deps", '#!/bin/sh\necho "install-$1" >>../ran').chmod(0o755)
+        for suite, test, target in (("net_loop", "net_loop", "test"), ("lint", "a", "lint"),
+                                    ("cluster", "kinds", "test-extra"), ("hangs", "hangs", "test-all")):
+            self.call("make", "test", f"SUITE={suite}")
+            self.assertEqual(set(self.ran()), {f"build/{test}", "install-test", f"install-{target}"})
+
+    def test_a_warning_stops_test_extra_even_after_make_run(self):
+        self.write("meson.build", IN_PARTS + "executable('a', 'a.c')")
+        self.write("a.c", "int main(void) { int unused; }\n")
+        self.call("meson", "setup", "build")
+        self.assertIn("failed: cannot build build\n", self.call("scripts/run-tests", "extra", code=1).stdout)
 
     def test_a_memory_error_fails_a_test_that_ignores_its_daemon(self):
         source = self.write("../daemon.c", "int main(int argc, char **argv) { char a[1]; return a[argc]; }")

@@ -101,6 +101,11 @@ class Selected(unittest.TestCase):
         names = [test["name"] for test in introspect("tests")]
         self.assertEqual({name for name in names if names.count(name) > 1}, set())
 
+    def test_the_core_names_only_short_tests_that_exist(self):
+        words = {word.split(":")[-1] for test in introspect("tests") if "fencelock:long" not in test["suite"]
+                 for word in (test["name"], *test["suite"])}
+        self.assertEqual(set(re.sub("#.*", "", tree.read("tests/core.txt")).split()) - words, set())
+
     def test_it_can_fail(self):
         cases = "class A(Case):\n    def test_a(self): pass\nclass B(Case):\n    def test_b(self): pass\n"
         self.assertEqual(unreached({"t/a.py": "import b", "t/b.py": cases, "t/c.py": cases}, {"t/a.py"}), ["t/c.py"])

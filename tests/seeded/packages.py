@@ -96,7 +96,7 @@ def seeded(group):
 def description_of(name):
     tests = json.loads(pathlib.Path(BUILD, "meson-info/intro-tests.json").read_text())
     (test,) = (test for test in tests if test["name"] == name)
-    assert "fencelock:long" not in test["suite"] or "fencelock:frameworks" in test["suite"], f"make test omits {name}"
+    assert "fencelock:long" not in test["suite"] or "fencelock:frameworks" in test["suite"], f"{name} is a long test"
     return json.dumps(test)
 
 

@@ -43,7 +43,7 @@ function connect(address, name) {
     "mysql2": () => mysql.createConnection({ ...maria, charset: "latin1" }).promise(),
     "mysql2-pool": () => mysql.createPool({ ...maria, connectionLimit: 1 }).promise(),
     "mysql2-callback-pool": () => mysql.createPool(maria),
-    "better-sqlite3": () => new (require("better-sqlite3"))(`${address}/${name}`), // `make test` lacks it
+    "better-sqlite3": () => new (require("better-sqlite3"))(`${address}/${name}`), // `make test-extra` lacks it
   }[driver]();
 }
 
