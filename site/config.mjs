@@ -48,7 +48,7 @@ const slugify = (heading) => heading.toLowerCase().replace(/[^\p{L}\p{N}_ -]/gu,
  * @param {{titles: string[]}} section with the headings above it
  */
 const boostDocument = (address, _term, { titles }) => {
-  const isBackground = /\/(CHANGELOG|ARCHITECTURE|old-releases|internals|src|tests)[/.]/.test(address);
+  const isBackground = /\/(CHANGELOG|ARCHITECTURE|internals|src|tests)[/.]/.test(address);
   return isBackground && titles.length > 0 ? 0.2 : 1;
 };
 

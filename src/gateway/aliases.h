@@ -1,6 +1,5 @@
 /* Fields of the API that release a5448a7 had, and that later releases renamed or dropped
- * (docs/operations/old-releases.md). The gateway translates them, so nodes know only today's
- * fields. */
+ * (CHANGELOG.md). The gateway translates them, so nodes know only today's fields. */
 #ifndef FL_GATEWAY_ALIASES_H
 #define FL_GATEWAY_ALIASES_H
 

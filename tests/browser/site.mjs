@@ -21,7 +21,7 @@ const SEARCHES = {
   "how to choose a TTL": "docs/reference/failover.html#choose-a-ttl",
   "getting started": "docs/guide/tutorial.html",
   "postgres": "docs/reference/postgresql.html",
-  "old releases": "docs/operations/old-releases.html",
+  "changelog": "CHANGELOG.html",
 };
 const PAGES = readdirSync(SITE_HTML, { recursive: true }).filter((file) => file.endsWith(".html") && file !== "404.html");
 

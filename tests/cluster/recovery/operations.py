@@ -31,7 +31,7 @@ BACK_UP, CHECK_BACKUP, _ = commands("Back up and restore")  # disasters.py has t
 RESTORE, START_RESTORED, _ = commands("From a backup", "recovery.md")
 START_ALONE = START_RESTORED.replace("...", "--listen 10.0.0.1:3362 --peer-listen 10.0.0.1:3363")
 KEEP_SURVIVOR, RESTORE_SURVIVOR = commands("From a surviving node", "recovery.md")
-CONVERT, = commands("Convert a cluster", "old-releases.md")
+CONVERT, = commands("Convert a cluster", "../../CHANGELOG.md")
 
 
 def for_node(command, written, node):
