@@ -1,4 +1,33 @@
-/* What a member does about the disks, memory and states that gossip reports. */
+/* Notices that a node's disk, memory or state is faulty, and decides what the node does about it.
+ *
+ * Raft replaces only a leader that is silent. A leader whose disk is full or hangs, or whose memory
+ * is short, still sends heartbeats, so it would stay the leader although a healthy voter could do
+ * better. Each member therefore reports its health to all others twice a second, in a message
+ * called gossip. An unfit leader hands over to a fitter voter (fitness.h). While too few voters
+ * have disk space and memory, the leader refuses new locks, and keeps the remaining space for
+ * releases.
+ *
+ * A leader whose disk hangs should hand over, but only if that helps. If all disks pause together,
+ * as on one storage array, an election would hang too, and the clients' heartbeats, which need no
+ * disk, would no longer be acknowledged. So the leader waits for proof: an entry that it appended
+ * after the hang began is committed. Its own disk cannot have written that entry, so a majority
+ * writes without it.
+ *
+ * Suppose that A leads B and C, and the log ends at entry 100. When a write of A has been pending
+ * for 2 s, A considers its disk hung, and notes that 100 is the last entry. No client is locking,
+ * so A appends an empty entry 101. B and C store it at once, so it is committed, and A transfers
+ * leadership to the fitter of them. If their disks had paused too, entry 101 would not be
+ * committed. A would stay the leader, and the holders would keep their locks through the pause.
+ *
+ * A wrong judgement of health cannot give a lock to two holders. A transfer is an ordinary Raft
+ * election, and a refusal only stops new grants: no lock is released here. The gossip also serves
+ * three checks that protect the data:
+ *
+ * - The members compare digests of their lock states at the same log index. A node that differs
+ *   from the majority stops for good. If no majority agrees, the leader refuses new locks.
+ * - Each member stores how far the others' disks have come, so that a node whose directory was put
+ *   back from an older copy is recognised.
+ * - The leader raises the format level of the log only as far as all members can read it. */
 #include "raft/member_state.h"
 
 #include <string.h>
@@ -14,21 +43,22 @@ _Static_assert(FL_DISK_STATES_MAX >= FL_MEMBERS_MAX, "the store has a place for 
 #define SILENT_MS 3000
 /* Members compare their states once in this period of log time. */
 #define COMPARE_EVERY_MS 2000
-/* A disk hangs if a write takes this long. An fdatasync takes milliseconds, or some hundred on a
- * busy machine. */
+/* A disk hangs if a write takes this long. An fdatasync normally takes milliseconds, or a few
+ * hundred of them on a busy machine. */
 #define HANGS_MS 2000
-/* An idle disk gets a write after this time, or it could hang and still count as a voter's. */
+/* An idle disk gets a test write after this time. Otherwise it could hang unnoticed, and its voter
+ * would still count as healthy. */
 #define IDLE_PROBE_MS 3000
-/* A proof that the other disks write may take this long, and lasts as long. */
+/* A commit proves that the other disks write only if it comes within this time. The proof then
+ * stays valid for the same time. */
 #define PROOF_MS 3000
-/* How often the members' disk status is written to the vote file, besides starts and new terms. */
+/* The members' disk states are written to the vote file this often, and also whenever a member
+ * restarts or enters a new term. */
 #define KEEP_EVERY_MS 60000
 /* The time between two attempts to transfer leadership to a fitter voter. */
 #define HAND_OVER_EVERY_MS 5000
 
-/* --- Disks and memory. A leader grants locks only while a majority of voters has memory for the
- * state, and disk space beyond the reserve for releases. If it is short of either itself, or its
- * disk hangs, it transfers leadership to a fitter voter (raft/fitness.h). --- */
+/* --- Disks and memory --- */
 
 /* Whether the disk has had pending writes for a while, and completed none. */
 static bool disk_hangs(const struct fl_member *m)
@@ -36,9 +66,9 @@ static bool disk_hangs(const struct fl_member *m)
     return m->n_writing > 0 && m->now_ms >= m->writing_since_ms + HANGS_MS;
 }
 
-/* Heartbeats need no disk, and an election does. So a node whose disk hangs steps back only with
- * proof that a majority writes without it: an entry is committed that is newer than the hang. An
- * older entry proves nothing, because disks that pause together do not stop at the same instant. */
+/* While our disk hangs, looks for proof that a majority writes without it: the commit of an entry
+ * that is newer than the hang. An older entry proves nothing, because disks that pause together do
+ * not stop at the same instant. */
 static void seek_proof(struct fl_member *m)
 {
     struct write_proof *proof = &m->proof;
@@ -63,7 +93,8 @@ static bool has_proof(const struct fl_member *m)
     return m->proof.found_ms != 0 && m->now_ms < m->proof.found_ms + PROOF_MS;
 }
 
-/* A disk with nothing to write proves nothing. So while one hangs, the others get empty entries. */
+/* The proof needs a new entry, and an idle cluster has none. So while any member's disk hangs, the
+ * leader appends empty entries. */
 static void probe_disks(struct fl_member *m, const struct fl_member_info *members, unsigned n)
 {
     bool one_hangs = false;
@@ -75,7 +106,8 @@ static void probe_disks(struct fl_member *m, const struct fl_member_info *member
         (void)fl_engine_submit_barrier(m->engine, m->now_ms); /* the next check tries again */
 }
 
-/* Not during an election: a vote would wait for the probe. */
+/* Gives an idle disk a test write. This is skipped while there is no leader, because the write of a
+ * vote would have to wait for it. */
 static void probe_idle_disk(struct fl_member *m)
 {
     if (m->n_writing > 0 || m->now_ms < m->writing_since_ms + IDLE_PROBE_MS ||
@@ -126,7 +158,8 @@ static void hand_over_if_unfit(struct fl_member *m)
                                      .led_ms = m->now_ms - m->membership.leading_since_ms,
                                      .is_majority_unfit = m->is_refusing};
 
-    /* Only at the moment of a proof: each later one gives the other disks time to stop, too. */
+    /* A leader whose disk hangs hands over only in the step that has found a proof. Any later, the
+     * other disks may have stopped too. */
     if (ours->hangs && m->proof.found_ms != m->now_ms)
         return;
     if (m->now_ms < m->next_transfer_ms ||
@@ -140,6 +173,8 @@ static void hand_over_if_unfit(struct fl_member *m)
             (ull)fl_server_node(fl_engine_successor(m->engine)));
 }
 
+/* An election needs a majority of voters that can write their votes. Without one, an operator's
+ * transfer would leave the cluster with no leader. */
 int fl_member__check_transfer(struct fl_member *m, const struct fl_member_info *to)
 {
     struct fl_member_list members = fl_member_list_of(m->engine);
@@ -147,7 +182,7 @@ int fl_member__check_transfer(struct fl_member *m, const struct fl_member_info *
     int r;
 
     if (!leads(m) || (to != NULL && (to->id == m->server || to->role != FL_MEMBER_VOTER)))
-        return FL_OK; /* the engine answers these */
+        return FL_OK; /* the engine handles these cases itself */
     r = to != NULL ? fl_membership_check_successor(&m->membership, m->now_ms, to->id) : FL_OK;
     if (r < 0)
         return r;
@@ -197,13 +232,19 @@ static void apply_gossip(struct fl_member *m, const struct fl_member_info *membe
     m->membership.level = fl_machine_level(fl_node_machine(m->node));
     use_level(m, view.level);
     hand_over_if_unfit(m);
-    if (!m->is_refusing || disk_hangs(m)) /* otherwise the space that is left is for releases */
+    /* While new locks are refused, the remaining space is kept for releases, unless our own disk
+     * hangs and we need the proof. */
+    if (!m->is_refusing || disk_hangs(m))
         probe_disks(m, members, n);
 }
 
-/* --- Comparing states: the same log must give the same state on each member. A state that differs
- * from that of the majority comes from faulty memory or a bug. --- */
+/* --- Comparing states ---
+ *
+ * The same log must give the same state on each member. A state that differs from the majority's
+ * comes from faulty memory or a bug. */
 
+/* The period is measured by the time in the log, so all members take their digests after the same
+ * entries. */
 void fl_member__note_state(struct fl_member *m, uint64_t before_ms)
 {
     const struct fl_machine *machine = fl_node_machine(m->node);
@@ -242,7 +283,8 @@ static bool has_ready_peer(const struct fl_member *m, const struct fl_member_inf
     return false;
 }
 
-/* After fl_member_step_down(). fl_member_stop() makes one last attempt itself. */
+/* After fl_member_step_down(), the leader hands over as soon as another member is ready.
+ * fl_member_stop() makes one last attempt itself. */
 static void hand_over_before_stop(struct fl_member *m)
 {
     if (m->stop_deadline_ms == 0 && m->has_ready_peer && m->now_ms >= m->next_transfer_ms &&
@@ -271,7 +313,8 @@ void fl_member__check_health(struct fl_member *m, bool is_news)
         m->is_refusing = false;
 }
 
-/* Updates our own status. True: the other members should know it at once. */
+/* Updates our own health. Returns true if it has changed, so that the other members should learn of
+ * it at once. */
 bool fl_member__update_own_status(struct fl_member *m)
 {
     struct fl_gossip_news before = m->gossip.ours, *ours = &m->gossip.ours;
@@ -327,7 +370,9 @@ void fl_member__load_disk_states(struct fl_member *m)
             fl_gossip_note_disk_state(&m->gossip, &kept[i]);
 }
 
-/* A frozen process keeps its connections. A new standby is silent until it has its snapshot. */
+/* An open connection is not enough to call a voter reachable, because a frozen process keeps its
+ * connections. The voter must also send gossip. A standby need not, because a new one is silent
+ * until it has its snapshot. */
 bool fl_member__reaches(const struct fl_member *m, const struct fl_member_info *member)
 {
     bool is_silent = member->role == FL_MEMBER_VOTER &&
@@ -336,8 +381,9 @@ bool fl_member__reaches(const struct fl_member *m, const struct fl_member_info *
     return member->id == m->server || (m->ops->is_reachable(m->ctx, member->id) && !is_silent);
 }
 
-/* The same silence from the other side. A gateway may still reach a leader that cannot reach its
- * node. */
+/* Whether this node has not heard from a leader for so long that the leader would report it as
+ * unreachable. The node's gateway may still reach that leader, so working requests do not rule this
+ * out. */
 bool fl_member__is_cut_off(const struct fl_member *m)
 {
     uint64_t timeout_ms = m->membership.election_timeout_ms;
@@ -346,7 +392,8 @@ bool fl_member__is_cut_off(const struct fl_member *m)
                                          (timeout_ms > SILENT_MS ? timeout_ms : SILENT_MS);
 }
 
-/* A disk that hangs is reported as such. It also has its own rule for readiness. */
+/* A member whose disk hangs does not count as lagging. The hang is reported by itself, and has its
+ * own rule for readiness. */
 bool fl_member__lags(const struct fl_member *m, uint64_t server)
 {
     bool can_judge = server == m->server ? !leads(m) && fl_engine_leader(m->engine) != 0 : leads(m);

@@ -1,4 +1,5 @@
-/* Private to raft/member.c and its parts. */
+/* The state of this node as a member of its cluster. Only raft/member.c and the member_*.c files
+ * use it. */
 #ifndef FL_RAFT_MEMBER_STATE_H
 #define FL_RAFT_MEMBER_STATE_H
 
@@ -97,17 +98,21 @@ struct fl_member {
     uint64_t backup_at_ms; /* wall time at which a client last confirmed a backup; 0: never */
 
     /* Disks. */
-    unsigned n_writing;        /* appends, votes, disk states and probes that are not durable yet */
-    uint64_t writing_since_ms; /* since the first of them was queued, or the last one completed */
-    struct write_proof { /* that a majority writes while our disk hangs; all 0 while it works */
+    /* The number of writes that are not durable yet: appends, votes, disk states and probes. */
+    unsigned n_writing;
+    /* When the first of those writes was queued, or when a write last completed. */
+    uint64_t writing_since_ms;
+    /* The proof that a majority writes while our own disk hangs. All fields are 0 while our disk
+     * works. */
+    struct write_proof {
         uint64_t after_index; /* the commit of a later entry is the next proof */
-        uint64_t sought_ms;   /* when no later entry was known */
-        uint64_t found_ms;    /* of the last proof; 0: none */
+        uint64_t sought_ms;   /* when `after_index` was set */
+        uint64_t found_ms;    /* when the last proof was found; 0: none was */
     } proof;
     struct fl_gossip gossip;
     uint64_t gossip_due_ms, keep_due_ms, next_transfer_ms;
     bool is_refusing, states_differ;
-    enum fl_reply_status refusal; /* of new locks, while it leads */
+    enum fl_reply_status refusal; /* why this node refuses new locks while it leads */
     struct fl_expiry_source expiries;
     const struct fl_unapplied *unapplied;
     bool is_wrong; /* the state is wrong: the node retires when it no longer leads */
@@ -159,17 +164,22 @@ void fl_member__close_backup(void *ctx);
 bool fl_member__update_own_status(struct fl_member *m);
 void fl_member__await_voters(struct fl_member *m);
 void fl_member__check_health(struct fl_member *m, bool is_news);
-/* For a new leader, which may write the first entry of its cluster in the same step. */
+/* A new leader calls this at once, because it may write the first entry of its cluster in the same
+ * step. */
 void fl_member__choose_level(struct fl_member *m);
 void fl_member__note_state(struct fl_member *m, uint64_t before_ms);
-bool fl_member__only_others_write(const struct fl_member *m); /* as in struct fl_figures */
-/* Of an operator's transfer; `to` NULL: to any voter. The errors are those of fl_node_ops. */
+/* Whether our disk hangs or is full, while a majority of other voters can write. */
+bool fl_member__only_others_write(const struct fl_member *m);
+/* Checks an operator's transfer of leadership. If `to` is NULL, any voter may take over. The errors
+ * are the same as in fl_node_ops. */
 int fl_member__check_transfer(struct fl_member *m, const struct fl_member_info *to);
 void fl_member__load_disk_states(struct fl_member *m);
-/* For the status. */
+/* Whether the status shows this member as reachable. */
 bool fl_member__reaches(const struct fl_member *m, const struct fl_member_info *member);
-bool fl_member__is_cut_off(const struct fl_member *m); /* from every leader */
-/* The leader judges the other members, and a follower only itself. */
+/* Whether this node has not heard from any leader for several seconds. */
+bool fl_member__is_cut_off(const struct fl_member *m);
+/* Whether the server lags. The leader can tell that for the other members, and a follower only for
+ * itself. */
 bool fl_member__lags(const struct fl_member *m, uint64_t server);
 void fl_member__report_lag(const struct fl_member *m, struct fl_arena *arena, uint64_t server,
                            Fencelock__V1__StatusResponse__Member *status);

@@ -1,3 +1,33 @@
+/* Adds, replaces and removes the nodes of a running cluster, and starts transfers of leadership.
+ *
+ * Replacing a node takes several changes of Raft's configuration, and between them the new node
+ * must copy the whole state. That can take minutes, in which the operator's command can be
+ * interrupted, or the leader can die. A procedure that only the command or the leader remembered
+ * would be left half done.
+ *
+ * So a command only states a goal, such as "node 4 shall vote, and replace node 3", and the goal is
+ * stored in the configuration itself. A few times per second, the current leader compares the
+ * members with their goals, and takes at most one step. Repeating a command just states the same
+ * goal again.
+ *
+ * Suppose that nodes 1, 2 and 3 vote, and the operator replaces node 3 with node 4. The leader
+ * first only dials the new address, so a mistyped address writes nothing. When an empty node
+ * answers there, the leader adds it as a standby, which receives the log but does not vote, and
+ * records its goal. Now the leader crashes and restarts. The next leader finds the goal in the
+ * configuration. It waits until node 4 has caught up, promotes it to a voter, and then removes node
+ * 3.
+ *
+ * The changes are safe for these reasons:
+ *
+ * - Each step is a log entry that changes one server, so the majorities before and after it
+ *   overlap.
+ * - Raft knows a node by a server ID, which includes a random number from its data directory. A
+ *   node that has lost its disk is therefore a new server. It joins as a standby, and cannot use
+ *   the vote or the acknowledgements of its lost directory.
+ * - A voter's lost directory is removed only when its replacement has caught up. If the old
+ *   directory answers again before that, the replacement is removed instead.
+ * - A voter is not removed if fewer than three would remain. No node is removed unless a majority
+ *   of the remaining voters can store new entries. */
 #include "raft/membership.h"
 
 #include <inttypes.h>
@@ -8,7 +38,8 @@
 #include "base/error.h"
 #include "base/log.h"
 
-/* How long a newcomer is expected after it was last stated. */
+/* The leader waits this long for a newcomer to answer, counted from the last order that named
+ * it. */
 #define NEWCOMER_MS 10000
 /* A server that lacks at most this many entries has caught up: the rest takes almost no time. */
 #define NEAR_ENTRIES 1000
@@ -17,6 +48,8 @@
 
 /* --- What the leader knows --- */
 
+/* A node is listed more than once while an empty directory replaces its lost one. This returns the
+ * server that was added last. */
 static const struct fl_member_info *newest_of(const struct fl_member_list *list, uint64_t node)
 {
     for (unsigned i = list->n; i-- > 0;)
@@ -34,7 +67,8 @@ static unsigned count_voters_except(const struct fl_member_list *list, uint64_t 
     return n;
 }
 
-/* Counts only the time for which we have led. */
+/* Only the time since we became the leader counts as silence, because the server had no reason to
+ * answer us before. */
 static bool is_silent_for(const struct fl_membership *ms, uint64_t server, uint64_t for_ms)
 {
     uint64_t heard_ms = fl_engine_heard_ms(ms->engine, server);
@@ -92,7 +126,8 @@ static bool stores_new_entries(const struct fl_membership *ms, uint64_t server)
 
 /* --- Successors --- */
 
-/* A voter that has just stopped would look fit until its silence is long enough. */
+/* A successor must also be connected. Otherwise a voter that has just stopped would look fit until
+ * its silence has lasted long enough. */
 static struct fl_voter_health health_of_successor(const struct fl_membership *ms, uint64_t server)
 {
     struct fl_voter_health health = health_of(ms, server);
@@ -174,14 +209,16 @@ static int expect_newcomer(struct fl_membership *ms, uint64_t node, const char *
     return FL_OK;
 }
 
-/* It would stop at an entry that it cannot read, perhaps after it has replaced a voter. */
+/* A node of an older release would stop at the first entry that it cannot read, perhaps after it
+ * has replaced a voter. */
 static bool is_too_old(const struct fl_membership *ms, const struct fl_newcomer *newcomer)
 {
     return newcomer->server != 0 && newcomer->level < ms->level;
 }
 
 /* A directory that was replaced before it heard of the cluster is still empty, and can be added
- * again. The goal that removed it must go first. False: no goal has removed it. */
+ * again. But the goal that replaced it would remove it once more, so that goal is withdrawn first.
+ * Returns false if no goal replaces this server. */
 static bool withdraw_replacement(struct fl_membership *ms, const struct fl_member_list *list,
                                  uint64_t server)
 {
@@ -195,7 +232,8 @@ static bool withdraw_replacement(struct fl_membership *ms, const struct fl_membe
     return false;
 }
 
-/* FL_E_BUSY: not yet. */
+/* Adds the newcomer to the configuration as a standby. Returns FL_E_BUSY if that must wait, for
+ * example because an older directory of the node still answers. */
 static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newcomer)
 {
     struct fl_member_list list = fl_member_list_of(ms->engine);
@@ -221,8 +259,9 @@ static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newc
     return r;
 }
 
-/* A node whose --peer options name only strangers may belong to another cluster. The first node of
- * a cluster that has grown names only itself. */
+/* An empty node may belong to another cluster if its --peer options name other nodes, but none of
+ * our members. It is then not added automatically. A node that names only itself is accepted,
+ * because the first node of a cluster that has grown still has such options. */
 bool fl_membership_may_replace(const struct fl_membership *ms, const struct fl_handshake *theirs,
                                const char *dialled)
 {
@@ -299,7 +338,8 @@ static bool has_majority_without(const struct fl_membership *ms, const struct fl
     return 2 * n > count_voters_except(list, node);
 }
 
-/* Removes the node's newest server. A leader first transfers leadership. */
+/* Removes the node's newest server. If that is the leader itself, it only transfers leadership, and
+ * the order must be repeated at the next leader. */
 static int remove_node(struct fl_membership *ms, const struct fl_member_list *list, uint64_t node,
                        const char **ret_fault)
 {
@@ -346,7 +386,7 @@ static struct fl_member_goal goal_of_order(const struct fl_member_list *list,
     return goal;
 }
 
-/* Why the goal cannot be reached; NULL: it can. */
+/* Returns the reason why the goal cannot be reached, or NULL if it can. */
 static const char *goal_fault(const struct fl_member_list *list,
                               const struct fl_member_order *order, struct fl_member_goal goal)
 {
@@ -396,8 +436,9 @@ static int want_node(struct fl_membership *ms, const struct fl_member_list *list
     return fl_engine_set_goal(ms->engine, ms->now_ms, member->id, order->address, goal);
 }
 
-/* A standby that lacks entries gets its vote only after it has acknowledged them. But in a quiet
- * cluster, a dead standby still has the whole log, and would get its vote at once. */
+/* A standby that lacks entries gets its vote only after it has acknowledged them, which shows that
+ * it runs. But in a quiet cluster, a dead standby still has the whole log, and would get its vote
+ * at once. */
 static bool is_dead_standby(const struct fl_membership *ms, const struct fl_member_info *member)
 {
     uint64_t match = fl_engine_match_index(ms->engine, member->id);
@@ -438,13 +479,13 @@ int fl_membership_order(struct fl_membership *ms, uint64_t now_ms,
     }
 }
 
-/* --- Steps. True: one was taken. --- */
+/* --- Steps towards the goals. Each function returns true if it has taken a step. --- */
 
 static bool drop_directory(struct fl_membership *ms, const struct fl_member_info *old,
                            const struct fl_member_info *newest)
 {
     FL_ASSERT(old->id != newest->id && fl_server_node(old->id) == fl_server_node(newest->id));
-    if (is_answering(ms, old->id)) /* it was not lost after all */
+    if (is_answering(ms, old->id)) /* the old directory was not lost after all */
         return fl_engine_remove(ms->engine, ms->now_ms, newest->id) == FL_OK;
     return (old->role != FL_MEMBER_VOTER || has_caught_up(ms, newest->id)) &&
            fl_engine_remove(ms->engine, ms->now_ms, old->id) == FL_OK;

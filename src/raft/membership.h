@@ -1,16 +1,17 @@
-/* The leader works towards a wanted list of members. Commands and auto-replace only state a row of
- * it, so they can be repeated.
+/* The leader works towards a wanted list of members. An operator's command, or the automatic
+ * replacement of a lost directory, only states the goal for one node, so it can be repeated.
+ * membership.c tells the story of one replacement.
  *
- * A row begins as a newcomer, in the leader's memory: a mistyped address writes nothing. When an
- * empty directory answers there, the row enters the configuration, as a standby with a goal
+ * A new node begins as a newcomer, which exists only in the leader's memory. When an empty
+ * directory answers at its address, the node enters the configuration as a standby with a goal
  * (raft/engine.h). From then on, any leader derives the next step from the configuration:
  *
- *   1. remove the node's lost directories; that of a voter only when the new one has caught up
- *   2. promote the node, if it is to vote
- *   3. remove the node that it replaces
+ *   1. Remove the node's lost directories. If one is a voter, wait until the new one has caught up.
+ *   2. Promote the node, if its goal is to vote.
+ *   3. Remove the node that it replaces.
  *
- * Each step is an entry of its own. If one entry swapped two servers, libraft would credit the
- * empty one with the log of the old one. Pure: no clock, no I/O. */
+ * Each step is a log entry of its own. If one entry swapped two servers, libraft would credit the
+ * empty one with the log of the old one. This code reads no clock, and does no I/O. */
 #ifndef FL_RAFT_MEMBERSHIP_H
 #define FL_RAFT_MEMBERSHIP_H
 
@@ -20,7 +21,7 @@
 #include "raft/member.h"
 
 struct fl_membership {
-    /* Set by the owner; borrowed. */
+    /* The owner sets this group of fields. The pointers are borrowed. */
     struct fl_engine *engine;
     const struct fl_gossip *gossip;
     const struct fl_lag *lag;
@@ -36,40 +37,45 @@ struct fl_membership {
         uint64_t node; /* 0: a free slot */
         char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
         struct fl_member_goal goal;
-        uint64_t server;     /* its empty directory; 0: it has not answered yet */
-        uint16_t level;      /* with `server`: the newest format level that it supports */
-        uint64_t dialled;    /* the peer that was set for it; 0: it is dialled as a member */
-        uint64_t until_ms;   /* give up then */
-        uint64_t silence_ms; /* its lost directories must have been silent for this time */
+        uint64_t server; /* the server ID of its empty directory; 0: no answer yet */
+        uint16_t level;  /* the newest format level that it supports, once it has answered */
+        /* The ID under which it is dialled, or 0 if it is already dialled as a member. */
+        uint64_t dialled;
+        uint64_t until_ms; /* when the leader stops waiting for it */
+        /* It is added only after its lost directories have been silent for this time. */
+        uint64_t silence_ms;
     } newcomers[FL_MEMBERS_MAX];
 };
 
-/* As `change_members` in node/node.h. A refused order changes nothing. */
+/* Carries out an operator's order, as described for `change_members` in node/node.h. A refused
+ * order changes nothing. */
 int fl_membership_order(struct fl_membership *membership, uint64_t now_ms,
                         const struct fl_member_order *order, const char **ret_fault);
 
-/* Transfers leadership to the voter that fl_fitness_choose() selects. FL_E_NOT_FOUND: it selects
- * none. Otherwise as fl_engine_transfer(). */
+/* Transfers leadership to the voter that fl_fitness_choose() selects, and returns FL_E_NOT_FOUND if
+ * it selects none. The other results are the same as for fl_engine_transfer(). */
 int fl_membership_hand_over(struct fl_membership *membership, uint64_t now_ms,
                             struct fl_hand_over hand_over);
-/* On the leader: fl_fitness_check() of another voter. */
+/* On the leader, checks with fl_fitness_check() whether an operator may name this voter as the
+ * successor. */
 int fl_membership_check_successor(struct fl_membership *membership, uint64_t now_ms,
                                   uint64_t server);
 
-/* The last entry that this server is known to have on its disk. */
+/* Returns the index of the last entry that this server is known to have on its disk. */
 uint64_t fl_membership_stored_by(const struct fl_membership *membership, uint64_t server);
 
-/* Whether auto-replace applies to the empty node that answers at `dialled`. */
+/* Whether the empty node that answers at `dialled` may replace its lost directory automatically. */
 bool fl_membership_may_replace(const struct fl_membership *membership,
                                const struct fl_handshake *theirs, const char *dialled);
-/* A node answers at `dialled`. With `is_wanted`, it is added with no order. True: step now. */
+/* Reports that a node answers at `dialled`. With `is_wanted`, the node is added without an
+ * operator's order. Returns true if the caller should run fl_membership_step() now. */
 bool fl_membership_meet(struct fl_membership *membership, uint64_t now_ms,
                         const struct fl_handshake *theirs, const char *dialled, bool is_wanted);
 
 /* Appends why the node that was ordered last cannot be reached, if the cause is known. */
 void fl_membership_explain_wait(const struct fl_membership *membership, struct fl_buf *out);
 
-/* Takes the next step. Call it a few times per second, also on followers. */
+/* Takes the next step. Call it a few times per second, even on a follower. */
 void fl_membership_step(struct fl_membership *membership, uint64_t now_ms);
 
 #endif

@@ -1,3 +1,34 @@
+/* Chooses the connection that a client's calls use, and replaces it when its gateway goes silent.
+ *
+ * When a machine or a zone is lost, nothing refuses a connection: packets just disappear. A client
+ * that tried its gateways one after the other would wait out a timeout at each dead one, and lose
+ * its locks meanwhile. If it dialled all of them at once, a crowd of clients would bury the
+ * surviving gateways in TLS handshakes.
+ *
+ * So the attempts race, with a staggered start. The client dials one gateway, and after a short gap
+ * the next one, while the earlier attempts stay open. Each attempt sends only a probe, which is a
+ * health check that also says whether the gateway has a leader. The first good answer wins.
+ *
+ * Suppose that Alice uses gateway 1, and the zone of gateways 1 and 2 goes dark. When she needs a
+ * new connection, she dials gateway 2. After 250 ms without an answer, she also dials gateway 3. It
+ * answers the probe and has a leader, so she closes the other attempt, and sends her calls to
+ * gateway 3. The race can also go differently:
+ *
+ * - Gateway 2 is frozen, so its kernel still accepts the connection. That may also be overload,
+ *   which more handshakes would make worse. Alice waits 500 ms for each such attempt before she
+ *   dials again.
+ * - Gateway 2 is only cut off from the other nodes. It answers that it has no leader, so it wins
+ *   only if no better gateway answers within a second. If it has not noticed the cut yet, it wins
+ *   at once. Alice therefore repeats the probe while her calls are unanswered, and leaves if the
+ *   answer changes.
+ * - Gateway 1 was only slow, or Alice's own process was. Its connection is still open, so its late
+ *   answer ends the race, and she stays there.
+ *
+ * This is safe because only probes race, and a probe changes nothing. A call is sent on one
+ * connection, after that connection has won, and this file never repeats a call. If calls raced, a
+ * second copy could reach the same gateway through a load balancer, and end a stream that still
+ * works. Nothing here decides who holds a lock: the session counts its lease by its own clock, so a
+ * bad choice of connection costs time, but never makes a client trust a lock for longer. */
 #include "rpc/failover.h"
 
 #include "base/alloc.h"
@@ -8,10 +39,13 @@
 
 #define CONNECT_TIMEOUT_MS 2000
 #define BACKOFF_MS_MIN     50
-/* A proxy greets at once, however far away its server is. */
+/* The wait for a probe's answer after the HTTP/2 greeting. It is long, because a proxy greets at
+ * once, however far away its server is. */
 #define GREETED_TIMEOUT_MS 10000
 
-/* The default budget gives a gap of 250 ms, and a delay of 1 s for a gateway without a leader. */
+/* The times of a race are fractions of its budget, which is how long its callers can wait. The
+ * default budget gives a gap of 250 ms between two attempts, and a delay of 1 s before a gateway
+ * without a leader may win. */
 #define BUDGET_MS_MAX    5000
 #define GAP_PART         20
 #define UNFIT_DELAY_PART 5
@@ -19,11 +53,13 @@
 #define GAP_MS_MAX       2000
 #define TIMEOUTS_MAX     5
 #define QUICK_ATTEMPTS   8
-/* After this time without an attempt, the next race is about another fault. */
+/* After this time without an attempt, the next race is about another fault, and starts with short
+ * gaps again. */
 #define FORGET_MS 10000
-/* Most elections end soon. The time between two probes then grows by half. */
+/* A gateway without a leader is probed again after this time, because most elections end soon.
+ * Later probes wait for half of the time that has passed since its first answer. */
 #define RECHECK_MS_MIN 25
-/* A gateway reports within this time that it reaches no leader (G5). */
+/* A gateway that is cut off notices within this time that it reaches no leader. */
 #define TRIAL_MS 2000
 
 #define SILENT "the server does not answer"
@@ -66,8 +102,10 @@ static bool is_overdue(const struct fl_failover_link *link)
     return has_won(link) && link->keepalive.state == FL_KEEPALIVE_OVERDUE;
 }
 
-/* --- The timer. Only a tick postpones it, so a busy link seldom sets it. --- */
+/* --- The timer --- */
 
+/* This only sets the timer to an earlier time. Nothing but a tick postpones it, so a busy link
+ * seldom has to set it. */
 void fl_failover_tick_by(struct fl_failover *f, uint64_t at_ms)
 {
     if (at_ms >= f->tick_at_ms)
@@ -91,7 +129,8 @@ static void watch(struct fl_failover *f, const struct fl_failover_link *link)
 
 /* --- Dialling --- */
 
-/* In one order for all, the clients of a lost zone would all meet at the next gateway (D1). */
+/* Each client shuffles the endpoints by its own seed. If all used the same order, the clients of a
+ * lost zone would all move to the same gateway. */
 static unsigned endpoint_of(const struct fl_failover *f, uint64_t turn)
 {
     uint64_t seed = fl_hash_mix64(f->config.random_seed);
@@ -112,12 +151,14 @@ static uint64_t first_gap_ms(const struct fl_failover *f)
     return max_u64(f->config.budget_ms / GAP_PART, GAP_MS_MIN);
 }
 
-/* A call that begins during a pause must have time left to connect (D2). */
+/* The pause after a round of refusals is short, so that a call that begins during the pause still
+ * has time to connect. */
 static uint32_t longest_pause_ms(const struct fl_failover *f)
 {
     return (uint32_t)min_u64(2 * first_gap_ms(f), max_u64(f->config.budget_ms / 2, BACKOFF_MS_MIN));
 }
 
+/* Counts the attempts whose TCP connection was accepted, but whose probe has no answer yet. */
 static unsigned count_accepted(const struct fl_failover *f)
 {
     unsigned n = 0;
@@ -129,14 +170,17 @@ static unsigned count_accepted(const struct fl_failover *f)
     return n;
 }
 
-/* With a fixed timeout, a crowd of clients would give up each handshake just before its end. */
+/* The more attempts hang in their handshakes, the more time the next one gets. With a fixed
+ * timeout, the clients of an overloaded gateway would give up each handshake just before its
+ * end. */
 static unsigned next_timeout_ms(const struct fl_failover *f)
 {
     return f->config.connect_timeout_ms * (unsigned)min_u64(1 + count_accepted(f), TIMEOUTS_MAX);
 }
 
-/* A host that accepts and says nothing may be short of CPU, or we may be. More handshakes would
- * make that worse (D3). */
+/* The gap before the next attempt grows in a long race, and with each host that accepts a
+ * connection but does not answer. That host or our own process may be short of CPU time, and more
+ * handshakes would make that worse. */
 static uint64_t gap_ms(const struct fl_failover *f, unsigned n_accepted)
 {
     uint64_t ms = first_gap_ms(f);
@@ -170,6 +214,8 @@ uint64_t fl_failover_first_open_turn(const struct fl_failover *f)
     return f->turn;
 }
 
+/* After a failure, the next endpoint is dialled at once. The client pauses only when as many
+ * attempts have failed as there are endpoints. */
 static void count_failure(struct fl_failover *f, uint64_t now_ms)
 {
     unsigned earlier_rounds = f->n_failed++ / f->n_endpoints;
@@ -214,7 +260,8 @@ static void dial(struct fl_failover *f, uint64_t now_ms)
 
 /* --- Winning and leaving --- */
 
-/* It keeps its role, for fl_failover_closed(). */
+/* The link keeps its role, because fl_failover_closed() needs to know what the link was used
+ * for. */
 void fl_failover_close(struct fl_failover *f, struct fl_failover_link *link, const char *why)
 {
     if (link->is_closing)
@@ -233,7 +280,8 @@ void fl_failover_leave(struct fl_failover *f, struct fl_failover_link *link)
         link->role = FL_FAILOVER_LEFT;
 }
 
-/* Another link has answered, so the silence of this one is not the silence of our own process. */
+/* Another link has won. Its answer shows that our own process runs, so a link that is still silent
+ * can be closed. */
 static void lose(struct fl_failover *f, struct fl_failover_link *link)
 {
     if (fl_failover_is_attempt(link))
@@ -328,7 +376,8 @@ static bool needs_link(const struct fl_failover *f)
 void fl_failover_opened(struct fl_failover *f, uint64_t now_ms, struct fl_failover_link *link)
 {
     link->give_up_ms = now_ms + link->timeout_ms;
-    f->effects->probe(link); /* with the preface, so that its answer comes with the greeting */
+    /* The probe goes out with the HTTP/2 preface, so that its answer costs no extra round trip. */
+    f->effects->probe(link);
     watch(f, link);
 }
 
@@ -344,10 +393,13 @@ static void note_unfit(struct fl_failover *f, uint64_t now_ms, struct fl_failove
         link->answered_ms = now_ms;
     link->role = FL_FAILOVER_UNFIT;
     link->recheck_ms = now_ms + max_u64((now_ms - link->answered_ms) / 2, RECHECK_MS_MIN);
-    fl_failover_tick_by(f, now_ms); /* it no longer brakes, and may be good enough */
+    /* The attempt no longer delays the next one, and a waiting call may not need a leader. */
+    fl_failover_tick_by(f, now_ms);
 }
 
-/* D6. Closing the link must not fail a call for good. */
+/* A new winner may be cut off from its leader without knowing it yet, so it is on trial until it
+ * answers a call. The trial applies only while all its calls can be repeated: closing the link must
+ * not make a call fail for good. */
 static bool is_on_trial(const struct fl_failover *f, uint64_t now_ms,
                         const struct fl_failover_link *link)
 {
@@ -406,7 +458,8 @@ bool fl_failover_closed(struct fl_failover *f, uint64_t now_ms, struct fl_failov
     fl_list_remove(&link->link);
     if (link == f->current)
         f->current = NULL;
-    /* An older attempt has had its successor already. */
+    /* Only the failure of the newest attempt counts. After an older one, the next endpoint has
+     * already been dialled. */
     if (fl_failover_is_attempt(link) && link->turn + 1 == f->turn)
         count_failure(f, now_ms);
     fl_failover_tick_by(f, now_ms);
@@ -428,7 +481,7 @@ static void check_silence(struct fl_failover *f, uint64_t now_ms, struct fl_fail
     } else if (link == f->current) {
         link->role = FL_FAILOVER_SUSPECT;
         f->current = NULL;
-    } else if (f->current != NULL) { /* no race will close it */
+    } else if (f->current != NULL) { /* no race runs, so the link needs a timeout */
         link->keepalive.due_ms = now_ms + f->config.connect_timeout_ms;
     }
 }
@@ -443,7 +496,9 @@ static void tick_link(struct fl_failover *f, uint64_t now_ms, struct fl_failover
     if (now_ms < due_ms(f, link))
         return;
     if (link->role == FL_FAILOVER_UNFIT)
-        win(f, now_ms, link); /* it can at least say what is wrong */
+        /* No better gateway has answered in time. This one can at least tell the caller what is
+         * wrong. */
+        win(f, now_ms, link);
     else if (has_won(link))
         check_silence(f, now_ms, link);
     else
@@ -477,5 +532,6 @@ void fl_failover_init(struct fl_failover *f, const struct fl_failover_config *co
         f->config.backoff.max_ms = longest_pause_ms(f);
     fl_list_init(&f->links);
     fl_random_init(&f->random, config->random_seed);
-    f->turn = fl_random_below(&f->random, UINT16_MAX); /* spreads clients over a name's addresses */
+    /* A random first turn spreads the clients over the addresses of a host name. */
+    f->turn = fl_random_below(&f->random, UINT16_MAX);
 }

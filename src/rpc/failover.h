@@ -1,22 +1,24 @@
-/* Decides which connection (link) a channel uses: when to dial, to probe and to close. No I/O or
- * clock: functions get the time, and effects go through `fl_failover_effects`. channel.c carries
- * them out with HTTP/2, and the simulator on its own network. client/README.md has an example.
+/* Decides which connection a channel uses, and when to dial, to probe and to close one. A
+ * connection is called a link here, and a probe is a health check. This code does no I/O and reads
+ * no clock: its functions get the time, and its decisions go out through `fl_failover_effects`. The
+ * owner carries them out: channel.c with HTTP/2, and the simulator on its own network.
  *
- * While a channel needs a link, its attempts to connect race, much as in RFC 8305. Only probes
- * race: a call is sent on one link, after that link has won.
+ * While a channel needs a link, its attempts to connect race, much as in RFC 8305. failover.c tells
+ * the story of one race. Tests and the client in pure Go refer to its rules by number:
  *
- *   D1  Each channel has its own order of the endpoints. A race begins after the last winner.
- *   D2  The next attempt follows after a gap, and earlier attempts stay open. After a refusal it
- *       follows at once, with a pause of at most two gaps after each round of refusals.
- *   D3  The brake: each attempt that TCP has connected and that has not answered adds two gaps,
- *       and gives the next attempt more time.
- *       After eight extra attempts without a message for any call, the gap doubles each time.
+ *   D1  Each channel has its own order of the endpoints. A race begins with the endpoint that
+ *       follows the last winner.
+ *   D2  The next attempt starts after a gap, and earlier attempts stay open. After a refusal it
+ *       starts at once, but the channel pauses for at most two gaps when all have refused.
+ *   D3  Each attempt that TCP has connected, but that has not answered, lengthens the wait by two
+ *       gaps, and gives the next attempt a longer timeout. Once eight attempts have joined others
+ *       without a message for any call, the gap doubles with each attempt.
  *   D4  The first attempt whose probe is answered wins. A gateway without a leader wins only after
- *       a delay, unless it finds one, or a waiting call needs none.
- *   D5  A link whose probe is overdue takes part in the race. The winner closes the other attempts,
- *       and the overdue links.
+ *       a delay, unless it finds a leader, or a waiting call does not need one.
+ *   D5  A link whose probe is overdue takes part in the race, and can still win it. The winner
+ *       closes the other attempts and the overdue links.
  *   D6  A gateway needs a moment to notice that it is cut off. So a winner that has not answered a
- *       call yet is probed again, and closed if it has lost its leader. */
+ *       call yet is probed again, and is closed if it has lost its leader. */
 #ifndef FL_RPC_FAILOVER_H
 #define FL_RPC_FAILOVER_H
 
@@ -26,7 +28,7 @@
 
 enum fl_failover_role {
     FL_FAILOVER_RACING,  /* an attempt without an answer */
-    FL_FAILOVER_UNFIT,   /* an attempt whose server does not serve */
+    FL_FAILOVER_UNFIT,   /* an attempt whose gateway has answered that it cannot serve */
     FL_FAILOVER_CURRENT, /* gets the new calls */
     FL_FAILOVER_SUSPECT, /* was current until its probe became overdue */
     FL_FAILOVER_LEFT,    /* only finishes its calls */
@@ -34,31 +36,33 @@ enum fl_failover_role {
     FL_FAILOVER_LOSER,   /* an attempt that is being closed, and has not failed */
 };
 
-/* A part of the owner's object for a connection. The owner may read `link` and `role`. */
+/* The owner embeds this in its own object for a connection, and may read `link` and `role`. */
 struct fl_failover_link {
     struct fl_list link; /* in fl_failover.links, oldest first */
     enum fl_failover_role role;
     bool is_closing;
     uint64_t turn, dialled_ms;
     unsigned timeout_ms;           /* for each of TCP, TLS and the greeting */
-    uint64_t give_up_ms;           /* without an answer to its first probe */
-    uint64_t answered_ms;          /* of that probe, if it is unfit */
-    uint64_t recheck_ms;           /* its health, for D4 and D6 */
-    uint64_t trial_until_ms;       /* D6 */
-    struct fl_keepalive keepalive; /* once it has won */
+    uint64_t give_up_ms;           /* when to close it if its first probe has no answer */
+    uint64_t answered_ms;          /* when an unfit link first answered */
+    uint64_t recheck_ms;           /* when to probe it again, if it is unfit or on trial */
+    uint64_t trial_until_ms;       /* until then, it is closed if it loses its leader */
+    struct fl_keepalive keepalive; /* watches for silence once the link has won */
 };
 
 struct fl_failover;
 
 struct fl_failover_effects {
-    /* Connects to an endpoint, beginning with the nth address of its host name. NULL: no memory. */
+    /* Connects to an endpoint, beginning with the nth address of its host name. Returns NULL if
+     * there is no memory. */
     struct fl_failover_link *(*dial)(struct fl_failover *f, unsigned endpoint, unsigned nth,
                                      unsigned timeout_ms);
     /* Sends a health check. Its answer goes to fl_failover_probe_answered(). */
     void (*probe)(struct fl_failover_link *link);
-    /* fl_failover_closed() follows later. */
+    /* Begins to close the link. The owner calls fl_failover_closed() later. */
     void (*close)(struct fl_failover_link *link, const char *why);
-    /* The link has won: start the waiting calls. Only this effect may call back. */
+    /* The link has won, so start the waiting calls on it. This is the only effect that may call the
+     * functions below. */
     void (*use)(struct fl_failover_link *link);
     /* Call fl_failover_tick() at this time, instead of the time that was set before. */
     void (*set_timer)(struct fl_failover *f, uint64_t at_ms);
@@ -71,7 +75,7 @@ struct fl_failover_effects {
     bool (*is_accepted)(const struct fl_failover_link *link);
 };
 
-/* As in struct fl_rpc_channel_config, with the same defaults for 0. */
+/* The fields mean the same as in struct fl_rpc_channel_config, and 0 selects the same defaults. */
 struct fl_failover_config {
     unsigned connect_timeout_ms, budget_ms;
     struct fl_backoff backoff;
@@ -86,10 +90,11 @@ struct fl_failover {
 
     struct fl_list links;
     struct fl_failover_link *current; /* NULL: none */
-    uint64_t turn;                    /* of the next attempt; selects its endpoint and address */
+    uint64_t turn;                    /* counts attempts; selects the next endpoint and address */
     uint64_t dialled_ms, paused_until_ms;
-    unsigned n_extra;  /* attempts that joined others, since a call last had a message */
-    unsigned n_failed; /* since the last winner */
+    /* The attempts that started while another was open, since a call last received a message. */
+    unsigned n_extra;
+    unsigned n_failed; /* failed attempts since the last winner */
     uint64_t tick_at_ms;
 };
 
@@ -103,24 +108,24 @@ void fl_failover_tick_by(struct fl_failover *f, uint64_t at_ms);
 
 /* A call needs a link, or will need one soon. */
 void fl_failover_connect(struct fl_failover *f, uint64_t now_ms);
-/* Later calls use another link. */
+/* New calls will use another link. The calls that are open on this link continue. */
 void fl_failover_leave(struct fl_failover *f, struct fl_failover_link *link);
-/* Undoes that. */
+/* Makes a link that was left the current one again, unless it is already closing. */
 void fl_failover_return(struct fl_failover *f, uint64_t now_ms, struct fl_failover_link *link);
-/* Closes the link that is in use, even if it is suspect. A race continues. */
+/* Closes the link that is in use, even if it is suspect. Attempts that are racing stay open. */
 void fl_failover_switch(struct fl_failover *f, const char *why);
 void fl_failover_close_left(struct fl_failover *f, const char *why);
 void fl_failover_close(struct fl_failover *f, struct fl_failover_link *link, const char *why);
-/* Only gives the link the timeouts of an attempt. */
+/* Adds a link that takes no part in the race. It only gets the timeouts of an attempt. */
 void fl_failover_add_spare(struct fl_failover *f, struct fl_failover_link *link);
-/* The attempts before this turn have all failed. If it advances by the number of endpoints while a
- * call waits, no endpoint can be reached. */
+/* Returns the turn of the oldest attempt that is still open, or else of the next attempt. If the
+ * result advances by the number of endpoints while a call waits, no endpoint can be reached. */
 uint64_t fl_failover_first_open_turn(const struct fl_failover *f);
 bool fl_failover_is_attempt(const struct fl_failover_link *link);
 
 /* --- Events of a link --- */
 
-/* TCP and TLS are complete. They have their own timeouts. */
+/* The TCP and TLS handshakes are complete. The owner enforces their timeouts. */
 void fl_failover_opened(struct fl_failover *f, uint64_t now_ms, struct fl_failover_link *link);
 /* The server, or a proxy, has sent its HTTP/2 settings. */
 void fl_failover_greeted(struct fl_failover *f, uint64_t now_ms, struct fl_failover_link *link);
@@ -128,10 +133,12 @@ void fl_failover_probe_answered(struct fl_failover *f, uint64_t now_ms,
                                 struct fl_failover_link *link, bool is_serving);
 void fl_failover_call_started(struct fl_failover *f, uint64_t now_ms, struct fl_failover_link *link,
                               unsigned probe_ms);
-/* The server itself has sent something, not only a proxy. `is_message`: for a call. */
+/* The server itself has sent something, and not only a proxy. `is_message` says that it was a
+ * message for a call. */
 void fl_failover_heard(struct fl_failover *f, uint64_t now_ms, struct fl_failover_link *link,
                        bool is_message);
-/* The last event. True: an attempt has failed, or the link in use has ended. */
+/* This is the last event of a link. Returns true if an attempt has failed, or the link in use has
+ * ended. */
 bool fl_failover_closed(struct fl_failover *f, uint64_t now_ms, struct fl_failover_link *link);
 
 #endif

@@ -1,3 +1,32 @@
+/* Follows one lock of a client from the application's acquire to the lock's end.
+ *
+ * The application sees one call and one answer. Underneath, a long wait may need several requests,
+ * because the session can expire, or the name can move to another cluster. A grant can also cross a
+ * cancellation on the wire, and a loss can cross a release. All of this can happen to a lock in a
+ * session, to a lease (a lock with a deadline instead of heartbeats), and to a lock in Redis.
+ *
+ * So these decisions are made once, in the state machine of this file, which is called a hold. A
+ * back end for each of the three kinds only sends requests, and reports what came of them. The hold
+ * decides whether to try again, what to tell the application, and in which order.
+ *
+ * Suppose that Alice waits up to 60 s for a lock, and her session expires after 20 s. The back end
+ * reports a refusal, and then that it is done with the request. Alice hears nothing of that: after
+ * a short pause, the hold sends a new request for the remaining 40 s. That request is granted, and
+ * Alice gets her one answer. Later her heartbeats fail, and the back end reports a loss. The hold
+ * records the cause, marks the lock as invalid, and only then notifies her. When she releases the
+ * lock, the release reports the loss again, whatever the servers answer.
+ *
+ * The danger is an application that works under a lock that it does not have, or a lock that stays
+ * held although its application was told no. These rules prevent both:
+ *
+ * - An acquire gets exactly one answer, and the hold has only one request at a time. The next
+ *   request starts after the back end is done with the previous one.
+ * - A refusal or a cancellation is final. The hold stays alive until the back end has ended the
+ *   request, and the back end releases a grant that arrives late.
+ * - A lost lock never becomes valid again. Every change of state is checked against the table
+ *   below.
+ * - When the hold gives up a lock by itself, because the application has reported no progress, it
+ *   notifies the application before it sends the release. */
 #include "client/rules/hold.h"
 
 #include <stdlib.h>
@@ -7,8 +36,9 @@
 #include "base/assert.h"
 #include "base/backoff.h"
 
-/* ---- States. A call of the back end may free the hold, so it is the last action of a step. ----
- */
+/* ---- States ----
+ *
+ * A call of the back end may free the hold, so such a call is always the last action of a step. */
 
 #define TO(state) (1u << FL_HOLD_##state)
 
@@ -45,7 +75,7 @@ static uint64_t next_tick_ms(const struct fl_hold *hold, uint64_t now_ms)
         if (hold->backend->has_deadline)
             return *hold->trusted_until_ms;
         return progress_deadline_ms(hold);
-    case FL_HOLD_LOST: /* heartbeats keep the other names of a set */
+    case FL_HOLD_LOST: /* heartbeats keep the rest of a set, so it still needs progress */
         return hold->request.n_members > 1 && hold->lost_cause != FL_LOST_NO_PROGRESS
                    ? progress_deadline_ms(hold)
                    : UINT64_MAX;
@@ -68,7 +98,8 @@ bool fl_hold_queues_once(const struct fl_hold *hold)
     return hold->request.terms.newest_only && hold->request.wait_ms != 0;
 }
 
-/* H2: each request gets only the rest of the wait. */
+/* Gives the next request only the time that is left of the whole wait, and no more than a server
+ * accepts. */
 static void limit_wait(struct fl_hold *hold, uint64_t now_ms)
 {
     uint64_t left_ms = hold->wait_until_ms > now_ms ? hold->wait_until_ms - now_ms : 1;
@@ -97,10 +128,14 @@ static void on_routed(struct fl_client_route *route, struct fl_target *home)
     struct fl_hold *hold = FL_CONTAINER_OF(route, struct fl_hold, route);
 
     (void)home;
-    if (hold->state == FL_HOLD_ROUTING) /* else the refused request has not ended yet */
+    /* Otherwise the back end has not ended the refused request yet. The next request follows when
+     * it has. */
+    if (hold->state == FL_HOLD_ROUTING)
         send_request(hold, hold->routing->now_ms);
 }
 
+/* The placement table has changed. A request that waits at the name's old home is withdrawn, so
+ * that it can follow the name. */
 static void on_new_homes(struct fl_follower *follower)
 {
     struct fl_hold *hold = FL_CONTAINER_OF(follower, struct fl_hold, follower);
@@ -128,7 +163,9 @@ static void start(struct fl_hold *hold, uint64_t now_ms)
         send_request(hold, now_ms);
         return;
     }
-    /* It cannot follow WRONG_HOME, which does not say whether the request has waited there. */
+    /* A newest-only wait may join only one queue, and a refusal with WRONG_HOME does not say
+     * whether it has already waited at that cluster. So it must find the right cluster before its
+     * first request. */
     enter(hold, FL_HOLD_ROUTING, now_ms);
     fl_routing_read_first(hold->routing, &hold->route, now_ms, hold->wait_until_ms);
 }
@@ -164,7 +201,8 @@ static void cancel(struct fl_hold *hold, const struct fl_hold_event *event)
 
 /* ---- Waiting ---- */
 
-/* Reports each error once, while it lasts. */
+/* Tells the owner why the wait is not getting through. An error that persists is reported only
+ * once. */
 static void note_wait_error(struct fl_hold *hold, const struct fl_error_info *error)
 {
     bool is_new_stranger = fl_routing_is_wrong_cluster(error) && !hold->has_reported_stranger;
@@ -181,21 +219,25 @@ static bool follows_name(struct fl_hold *hold, const struct fl_hold_event *refus
                                              .target = hold->target,
                                              .error = refusal->error,
                                              .was_sent = true};
-    /* A wait outlasts its session by itself. */
+    /* A request with a wait needs no help from the routing when its session ends: waits_again()
+     * repeats it. */
     bool may_follow = fl_routing_is_wrong_home(refusal->error) ||
                       (refusal->error->code == FL_E_SESSION_GONE && hold->request.wait_ms == 0);
 
     return may_follow && fl_routing_retry(hold->routing, &hold->route, &failure);
 }
 
-/* False if somebody has ended the session on purpose. */
+/* Whether the request has failed because its session expired. A session that somebody has ended on
+ * purpose does not count. */
 static bool has_expired(const struct fl_hold_event *refusal)
 {
     return refusal->error->code == FL_E_SESSION_GONE &&
            (refusal->cause == FL_LOST_LEASE || refusal->cause == FL_LOST_EXPIRED);
 }
 
-/* H2. The session may have ended before the request began, while our clock stood still. */
+/* The cluster has reported an expiry that our own clock has missed, as in a frozen process whose
+ * clock stood still. The session may have been dead before the request began, so even a request
+ * without a wait is repeated. */
 static bool has_met_dead_session(const struct fl_hold *hold, const struct fl_hold_event *refusal)
 {
     return has_expired(refusal) && refusal->cause == FL_LOST_EXPIRED && hold->request.token == 0 &&
@@ -206,7 +248,7 @@ static bool waits_again(struct fl_hold *hold, const struct fl_hold_event *refusa
 {
     int code = refusal->error->code;
 
-    if (hold->request.has_overtaken) /* H7 */
+    if (hold->request.has_overtaken) /* our own background release may be the cause */
         return refusal->now_ms < hold->route.give_up_ms;
     if (code == FL_E_SESSION_GONE)
         return (has_expired(refusal) && refusal->now_ms < hold->wait_until_ms) ||
@@ -223,7 +265,9 @@ static bool waits_again(struct fl_hold *hold, const struct fl_hold_event *refusa
     return true;
 }
 
-/* Clients may share a name, and may lack the right to see one. So only another name is a proof. */
+/* Only a holder with another client name proves that the lock is somebody else's. The same name
+ * proves nothing, because clients may share one, and the name is empty if we lack the right to see
+ * it. */
 static bool is_excluded_by_other_client(const struct fl_hold_event *refusal)
 {
     const struct fl_holder *holder = &refusal->error->holder;
@@ -232,7 +276,9 @@ static bool is_excluded_by_other_client(const struct fl_hold_event *refusal)
            strcmp(holder->client, refusal->client) != 0;
 }
 
-/* H8: "not granted" would mean that another client does the work, and "lost" that it had begun. */
+/* Whether the cluster may have granted us this lock without the application ever seeing the grant.
+ * The acquire then fails as "unavailable". "Not granted" would suggest that another client does the
+ * work, and "lost" that our own work had begun, but possibly nobody has done it. */
 static bool hides_unused_grant(const struct fl_hold *hold, const struct fl_hold_event *refusal)
 {
     int code = refusal->error->code;
@@ -255,11 +301,12 @@ static void on_refused(struct fl_hold *hold, const struct fl_hold_event *event)
             hold->retry_at_ms += fl_backoff_ms(FL_BACKOFF_REQUEST, 0, &hold->routing->random);
         else if (event->now_ms >= hold->wait_until_ms)
             hold->request.answer_by_ms = hold->route.give_up_ms;
-        return; /* the next request follows the end of this one */
+        return; /* the next request is sent when the back end is done with this one */
     }
     if (hides_unused_grant(hold, event))
         fl_request_unused_grant(&hold->request, &error);
-    if (fl_hold_queues_once(hold) && error.code == FL_E_SESSION_GONE) /* without "acquire again" */
+    /* The usual message advises to acquire again, but that could supersede a newer request. */
+    if (fl_hold_queues_once(hold) && error.code == FL_E_SESSION_GONE)
         fl_error_set(&error, error.code, event->error->reason,
                      "the newest-only wait for %s has ended: %s", hold->request.name,
                      fl_lost_cause_text(event->cause));
@@ -298,7 +345,7 @@ static void step_requested(struct fl_hold *hold, const struct fl_hold_event *eve
         enter(hold, fl_list_is_linked(&hold->route.link) ? FL_HOLD_ROUTING : FL_HOLD_PAUSED,
               event->now_ms);
         break;
-    default: /* the fate of a late grant */
+    default: /* what becomes of a late grant does not concern the application */
         break;
     }
 }
@@ -314,7 +361,8 @@ int fl_hold_end_error(const struct fl_hold *hold, struct fl_error_info *error)
                                           : fl_error_text(code));
 }
 
-/* A loss matters more than the answer of the servers. `error` NULL: they have sent none. */
+/* Answers the application's releases. If the lock was lost, the answer reports the loss, whatever
+ * the servers have said. `error` is NULL if they have sent no answer. */
 static void answer_releases(struct fl_hold *hold, const struct fl_error_info *error)
 {
     struct fl_error_info end;
@@ -331,7 +379,9 @@ static void lose(struct fl_hold *hold, enum fl_lost_cause cause, const struct fl
     if (hold->state == FL_HOLD_LOST)
         return;
     FL_ASSERT(cause != 0 && hold->lost_cause == 0);
-    hold->lost_cause = cause; /* first, for a thread that sees the lock invalid */
+    /* The cause is stored first, so that a thread that sees the lock as invalid also finds the
+     * cause. */
+    hold->lost_cause = cause;
     enter(hold, FL_HOLD_LOST, event->now_ms);
     hold->effects->lost(hold, event->by != NULL ? event->by : "",
                         event->reason != NULL ? event->reason : "");
@@ -351,19 +401,21 @@ static void tick_granted(struct fl_hold *hold, const struct fl_hold_event *event
     }
 }
 
-/* Also after a loss: the deadline of the cluster is later, and a set has other names. */
+/* A lost lock is released too, because the servers may still have it. The cluster's deadline for a
+ * lease is later than ours, and a set may have lost only one of its names. */
 static void release(struct fl_hold *hold, const struct fl_hold_event *event)
 {
     if (hold->state == FL_HOLD_HELD && hold->backend->has_deadline)
         tick_granted(hold, event); /* the deadline may have passed before its tick */
     FL_ASSERT(!hold->backend->has_deadline || event->now_ms < *hold->trusted_until_ms ||
-              hold->state != FL_HOLD_HELD); /* H6 */
+              hold->state != FL_HOLD_HELD); /* an expired lease counts as lost */
     if (hold->state == FL_HOLD_HELD)
         enter(hold, FL_HOLD_RELEASING, event->now_ms);
     hold->backend->release(hold);
 }
 
-/* The lock is freed, or its client closes. */
+/* The application has freed the lock, or is closing its client. A lease stays valid until its
+ * deadline. Any other lock ends. */
 static void leave(struct fl_hold *hold, const struct fl_hold_event *event)
 {
     if (hold->backend->has_deadline) {
@@ -444,14 +496,16 @@ void fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event)
 
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold)
 {
-    /* In this order: a lock is lost before the lease of the next session begins. */
+    /* The time must be read before the state. A lock is marked as lost before the next session
+     * begins, so if the time already belongs to that session, the state shows the loss. */
     uint64_t until_ms = *hold->trusted_until_ms;
     enum fl_hold_state state = hold->state;
 
     return state == FL_HOLD_HELD || state == FL_HOLD_DETACHED ? until_ms : 0;
 }
 
-/* Nothing repeats the release of a lease, and Redis does not remember one. */
+/* A release needs no answer only if the session will repeat it until the cluster confirms it.
+ * Nothing repeats the release of a lease, and Redis cannot recognise a repeated release. */
 bool fl_hold_may_release_in_background(const struct fl_hold *hold, uint64_t now_ms)
 {
     return hold->request.tier == FL_STRICT && !hold->backend->has_deadline &&
@@ -460,7 +514,7 @@ bool fl_hold_may_release_in_background(const struct fl_hold *hold, uint64_t now_
 
 /* ---- Members ---- */
 
-/* One allocation: the members, then their slots, then their names. */
+/* A single allocation contains the members, then their slots, and then their names. */
 static struct fl_set_member *allocate_members(const struct fl_part *parts, unsigned n)
 {
     size_t n_slots = 0, n_bytes = 0;

@@ -1,8 +1,10 @@
-/* One lock of a client, from its request to its end: decides how long it waits, where it goes, and
- * why it is lost. README.md has the states and the rules H1 to H8.
+/* A hold is one lock of a client, from its request to its end. It decides how long to wait, where
+ * to send each request, and why the lock is lost. hold.c tells the story, and ../README.md lists
+ * the states and the rules that the tests check.
  *
- * No I/O, clock or threads: events carry the time. A back end talks to the servers, and the owner
- * receives the effects. Only for one thread, except what says "any thread". */
+ * This code has no I/O, clock or threads: the events carry the time. A back end talks to the
+ * servers. The owner, which is the code that implements the API, receives the effects. Only one
+ * thread may use a hold, except for the parts that are marked "any thread". */
 #ifndef FL_CLIENT_RULES_HOLD_H
 #define FL_CLIENT_RULES_HOLD_H
 
@@ -11,14 +13,14 @@
 
 enum fl_hold_state {
     FL_HOLD_NEW,
-    FL_HOLD_ROUTING,    /* waits for the home of its name */
+    FL_HOLD_ROUTING,    /* waits to learn which cluster grants its name */
     FL_HOLD_REQUESTED,  /* a back end has the request: unsent, sent or queued */
     FL_HOLD_PAUSED,     /* between two requests */
     FL_HOLD_CANCELLING, /* refused: the back end ends the request, and releases a late grant */
     FL_HOLD_HELD,
     FL_HOLD_RELEASING, /* also after a release without an answer */
     FL_HOLD_LOST,      /* the servers may still have a part of it */
-    FL_HOLD_DETACHED,  /* a lease without an owner: valid until its deadline */
+    FL_HOLD_DETACHED,  /* a lease that outlives its owner, and is valid until its deadline */
     FL_HOLD_ENDED,
 };
 
@@ -26,19 +28,23 @@ enum fl_hold_event_type {
     /* From the owner. */
     FL_HOLD_EV_START,
     FL_HOLD_EV_TICK,
-    FL_HOLD_EV_CANCEL, /* error; before `answered` */
+    FL_HOLD_EV_CANCEL, /* with `error`; allowed only before the effect `answered` */
     FL_HOLD_EV_RELEASE,
     FL_HOLD_EV_FORGET, /* the application has freed the lock, or released it in the background */
-    FL_HOLD_EV_CLOSE,  /* cause, 0: the lock counts as released. The back ends close afterwards */
+    /* The client is closing, and closes the back ends afterwards. The lock is lost with `cause`, or
+     * counts as released if that is 0. */
+    FL_HOLD_EV_CLOSE,
     /* From the back end. */
     FL_HOLD_EV_GRANTED,
-    FL_HOLD_EV_REFUSED,    /* error; from a session: client, and cause if it has ended */
-    FL_HOLD_EV_DECLINED,   /* backend: it takes the request instead */
+    /* With `error`. A session also sets `client`, and `cause` if it has ended. */
+    FL_HOLD_EV_REFUSED,
+    FL_HOLD_EV_DECLINED,   /* `backend` takes over the request */
     FL_HOLD_EV_CONTENDED,  /* another request waits */
-    FL_HOLD_EV_LOST,       /* cause, by, reason */
-    FL_HOLD_EV_RELEASED,   /* error: code 0, or why the lock was not held */
-    FL_HOLD_EV_UNRELEASED, /* error: why the release has no answer */
-    FL_HOLD_EV_DONE,       /* it no longer uses the request. Last, once for each `acquire` */
+    FL_HOLD_EV_LOST,       /* with `cause`, `by` and `reason` */
+    FL_HOLD_EV_RELEASED,   /* `error` has code 0, or says why the lock was not held */
+    FL_HOLD_EV_UNRELEASED, /* `error` says why the release has no answer */
+    /* The back end no longer uses the request. This is the last event of each `acquire`. */
+    FL_HOLD_EV_DONE,
 };
 
 struct fl_hold_event {
@@ -53,84 +59,98 @@ struct fl_hold_event {
 
 struct fl_hold;
 
-/* A session, a lease or Redis. Each answers with events, also before its function returns. */
+/* A back end gets the lock through a session, as a lease, or from Redis. It answers with events,
+ * and may send them before its function returns. */
 struct fl_hold_backend {
     /* Sets `trusted_until_ms`, and sends `request` to `target`. */
     void (*acquire)(struct fl_hold *hold);
-    /* Nobody waits for an answer any more: ends the request, and releases a late grant. A lease
-     * that is already held stays. */
+    /* Ends a request whose answer nobody waits for, and releases a late grant. A lease that is
+     * already held stays held. */
     void (*cancel)(struct fl_hold *hold);
-    /* The name has another home: ends the request without an answer, if that is safe. */
+    /* Ends the request without an answer, if that is safe, because another cluster now grants the
+     * name. */
     void (*withdraw)(struct fl_hold *hold);
-    /* May be repeated, and may follow a loss. */
+    /* Releases the lock. This may be called several times, and after a loss. */
     void (*release)(struct fl_hold *hold);
-    /* Why the request does not reach its server. Leaves `error` unchanged if it does. */
+    /* Explains why the request does not reach its server. Leaves `error` unchanged if it does. */
     void (*connection_error)(const struct fl_hold *hold, struct fl_error_info *error);
-    /* No heartbeats extend the lock, and it outlasts its owner. */
+    /* True for a lease: no heartbeats extend the lock, and it outlasts its owner. */
     bool has_deadline;
 };
 
-/* None may pass an event to the hold. */
+/* None of these functions may pass an event to the hold. */
 struct fl_hold_effects {
     /* Send a tick at this time, instead of the time that was set before; UINT64_MAX: none. */
     void (*set_timer)(struct fl_hold *hold, uint64_t at_ms);
     /* The wait continues after this error. */
     void (*wait_failed)(struct fl_hold *hold, const struct fl_error_info *error);
-    /* The answer to FL_HOLD_EV_START. `error` NULL: granted. */
+    /* Answers FL_HOLD_EV_START. `error` is NULL if the lock was granted. */
     void (*answered)(struct fl_hold *hold, const struct fl_error_info *error);
     void (*contended)(struct fl_hold *hold);
-    /* At most once, with `lost_cause`. */
+    /* Reports the loss, at most once. `lost_cause` is already set. */
     void (*lost)(struct fl_hold *hold, const char *by, const char *reason);
-    /* The answer to all releases so far, if any. Code 0: released. */
+    /* Answers all releases that are waiting, if there are any. Code 0 means that the lock was
+     * released. */
     void (*released)(struct fl_hold *hold, const struct fl_error_info *error);
-    /* Once. The owner may free the hold. No effect follows, except `released`. */
+    /* Called once, when the owner may free the hold. No effect follows, except `released`. */
     void (*done)(struct fl_hold *hold);
 };
 
 struct fl_hold {
-    /* The owner sets these, and the rest to zero. */
-    struct fl_client_request request; /* `wait_ms`: of the whole wait, then of each request */
+    /* The owner sets this group of fields, and sets all others to zero. `request.wait_ms` is the
+     * whole wait at first, and later the wait of the current request. */
+    struct fl_client_request request;
     const struct fl_hold_backend *first_backend;
     void *backend_data; /* borrowed; the header of the back end names its type */
     const struct fl_hold_effects *effects;
     struct fl_routing *routing;
     uint32_t request_wait_ms_max; /* a longer wait takes several requests */
-    uint32_t max_hold_ms;         /* without progress; 0: no limit */
+    uint32_t max_hold_ms;         /* the longest time without a report of progress; 0: no limit */
     enum fl_lock_tier tier;       /* as requested */
 
-    /* Any thread. */
+    /* Any thread may read these three fields. */
     _Atomic enum fl_hold_state state;
     _Atomic enum fl_lost_cause lost_cause;
     _Atomic uint64_t progress_ms; /* the owner may set it to the present */
 
-    const struct fl_hold_backend *backend;    /* of the last request */
-    const _Atomic uint64_t *trusted_until_ms; /* in the back end. After the grant, any thread */
+    const struct fl_hold_backend *backend; /* of the last request */
+    /* Points into the back end. After the grant, any thread may read it. */
+    const _Atomic uint64_t *trusted_until_ms;
     struct fl_target *target;
-    struct fl_set_member only_member; /* of `request`, with one name and one permit */
-    uint64_t wait_until_ms;           /* UINT64_MAX: no limit */
+    /* Saves an allocation if the request has one name and at most one permit. */
+    struct fl_set_member only_member;
+    uint64_t wait_until_ms; /* UINT64_MAX: no limit */
     uint64_t retry_at_ms;
     struct fl_client_route route;
     struct fl_follower follower;
-    int reported_code;          /* by `wait_failed` */
-    bool has_reported_stranger; /* WRONG_CLUSTER, which has the code of a cluster that is down */
-    bool may_block_itself;      /* by the minimum hold of a request that expired unanswered */
-    int end_code;               /* of the release */
+    int reported_code; /* the last error that `wait_failed` has reported */
+    /* WRONG_CLUSTER was reported. It needs its own flag, because it has the same code as a cluster
+     * that is down. */
+    bool has_reported_stranger;
+    /* An earlier request expired without an answer. If it was granted, its minimum hold may now be
+     * what keeps us out. */
+    bool may_block_itself;
+    int end_code; /* the result of the release */
 };
 
-/* Replaces the members of the request with a copy of `parts`, which include its name. FL_E_NOMEM.
- */
+/* Replaces the members of the request with a copy of `parts`, which must include the request's own
+ * name. Fails only with FL_E_NOMEM. */
 int fl_hold_set_members(struct fl_hold *hold, const struct fl_part *parts, unsigned n);
 void fl_hold_deinit(struct fl_hold *hold);
 
 void fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event);
 bool fl_hold_may_change(enum fl_hold_state from, enum fl_hold_state to);
-/* A wait with newest_only: in a second queue, it would supersede requests that are newer. */
+/* True for a wait with newest_only. It must not join a queue again, because it would then supersede
+ * requests that are newer. */
 bool fl_hold_queues_once(const struct fl_hold *hold);
-/* After the grant; 0: the lock is no longer held. Any thread. */
+/* Returns the time until which the lock can be trusted, or 0 if it is no longer held. Any thread
+ * may call this after the grant. */
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold);
-/* After the grant: whether a release can succeed now, without an answer. Any thread. */
+/* Whether a release can be reported as successful now, without waiting for the servers. Any thread
+ * may call this after the grant. */
 bool fl_hold_may_release_in_background(const struct fl_hold *hold, uint64_t now_ms);
-/* The result of a release after the end. Returns the code. Any thread, if the lock is lost. */
+/* Sets `error` to the result of releasing a lock that has already ended, and returns its code. Any
+ * thread may call this if the lock is lost. */
 int fl_hold_end_error(const struct fl_hold *hold, struct fl_error_info *error);
 
 #endif

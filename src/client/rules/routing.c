@@ -1,3 +1,32 @@
+/* Decides which cluster gets a request, and whether a request that has failed is sent again.
+ *
+ * Several clusters can form one lock service. A placement table then says which cluster grants each
+ * name, and that cluster is the name's home. The client's copy of the table can be outdated at any
+ * time, because names move, and a lost cluster can be replaced by a successor. An address proves
+ * nothing either: after a restore or a mistake, another cluster may answer there.
+ *
+ * So the client acts on the newest table that it has seen, and lets the servers correct it. Each
+ * request names the cluster that it expects: the one in the table, or the first that answered at
+ * the application's endpoints. A cluster refuses a request that expects another cluster, or whose
+ * name it does not grant. The client reads the table after such a refusal, when a response
+ * announces a newer table, and while a cluster is unreachable. One read serves all requests that
+ * wait for it.
+ *
+ * Suppose that `orders/` has moved from cluster A to cluster B, and Alice still has the old table.
+ * She sends her acquire to A, which refuses it with WRONG_HOME. The request waits here while she
+ * reads A's table. That table is newer and names B, so the next tick sends the request to B. If the
+ * table had still named A, then either A or the table would be out of date. She would try A again
+ * after a pause that grows to 1 s, and meanwhile read the table of another cluster.
+ *
+ * An outdated table only costs time, because the clusters check each request themselves. Safety
+ * depends on this file in two ways:
+ *
+ * - The client never goes back to an older version of the table, or to a cluster that was replaced,
+ *   where tokens would be lower. With a table, only a later table can name a cluster's successor.
+ *   Without one, the client follows a cluster that was restored from its own cluster, or from one
+ *   of that cluster's predecessors. It uses no response of any other cluster.
+ * - A call that must not run twice is repeated only if it was never sent, or was refused before it
+ *   could run. */
 #include "client/rules/routing.h"
 
 #include <stdio.h>
@@ -10,9 +39,10 @@
 /* A call is not repeated if less time than this is left. */
 #define LAST_ATTEMPT_MS 250
 
-/* While a cluster and the table disagree. During a move, that takes a few round trips only. */
+/* The pause between attempts while a cluster refuses a name that the table assigns to it. During a
+ * move, they disagree for only a few round trips. */
 static const struct fl_backoff refusal_backoff = {.first_ms = 50, .max_ms = 1000};
-/* Between reads of the table because a cluster is unreachable. */
+/* The pause between two reads of the table while a cluster is unreachable. */
 static const struct fl_backoff renewal_backoff = {.first_ms = 250, .max_ms = 4000};
 
 void fl_routing_init(struct fl_routing *routing, struct fl_target *configured, uint32_t timeout_ms,
@@ -115,7 +145,8 @@ static void schedule(struct fl_routing *routing, struct fl_client_route *route, 
     tick_by(routing, at_ms);
 }
 
-/* Requests that another cluster can serve wait no longer. */
+/* A waiting request whose name now has another home is sent at the next tick, without the rest of
+ * its pause. */
 static void reroute(struct fl_routing *routing)
 {
     FL_LIST_EACH(link, &routing->waiting)
@@ -134,7 +165,8 @@ static void note_new_homes(struct fl_routing *routing)
     reroute(routing);
 }
 
-/* The successor does not know the session: its locks are lost, and its waits open a new one. */
+/* From now on, the target stands for its successor. The successor does not know our session, so the
+ * session's locks will be reported as lost, and its waits will open a new session. */
 static void succeed(struct fl_routing *routing, struct fl_target *target, uint64_t successor)
 {
     struct fl_lineage past = {.n = 1, .ids = {target->instance}};
@@ -160,7 +192,8 @@ static struct fl_target *find_target(const struct fl_routing *routing, uint64_t 
     return NULL;
 }
 
-/* The target whose place this cluster takes in the new table, or NULL. */
+/* Returns the target that `placed` replaces, or NULL. That target had the same name in the old
+ * table, and the new table no longer lists its ID. */
 static struct fl_target *find_replaced(const struct fl_routing *routing,
                                        const struct fl_placement *table,
                                        const struct fl_placed_cluster *placed)
@@ -194,7 +227,8 @@ static int use_cluster(struct fl_routing *routing, const struct fl_placement *ta
     return FL_OK;
 }
 
-/* Some clusters may have an older table, and a stranger has that of another service. */
+/* Whether to use a table that the cluster `sender` has sent. A cluster of our service may have an
+ * older version than we do, and a cluster of another service has a different table altogether. */
 static bool is_next_table(const struct fl_routing *routing, const struct fl_placement *table,
                           uint64_t sender)
 {
@@ -202,7 +236,9 @@ static bool is_next_table(const struct fl_routing *routing, const struct fl_plac
 
     if (sender != own && fl_placement_find(table, sender) < 0 &&
         find_target(routing, sender) == NULL)
-        return false; /* restored, but not entered: its table may never have been committed */
+        /* The sender's own table does not list it, so it was restored from a backup, and has no
+         * place yet. That table may never have been committed. */
+        return false;
     if (routing->table == NULL)
         return sender == own || fl_placement_find(table, own) >= 0;
     return table->id == routing->table->id ? table->version > routing->table->version
@@ -249,7 +285,8 @@ int fl_routing_learn(struct fl_routing *routing, struct fl_target *target, uint6
     return r == FL_E_INVALID ? FL_E_PROTOCOL : r;
 }
 
-/* One read serves all requests. False: out of memory. */
+/* Starts a read unless one is running, since one read serves all requests. Returns false if there
+ * is no memory. */
 static bool read_table(struct fl_routing *routing, struct fl_target *target)
 {
     if (!target->is_reading)
@@ -257,7 +294,8 @@ static bool read_table(struct fl_routing *routing, struct fl_target *target)
     return target->is_reading;
 }
 
-/* False: the last pause has not ended. */
+/* Begins a pause, which is longer than the last one if that ended recently. Returns false if the
+ * last pause has not ended yet. */
 static bool begin_pause(struct fl_routing *routing, struct fl_pause *pause,
                         struct fl_backoff backoff, uint64_t now_ms)
 {
@@ -279,7 +317,8 @@ void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target,
     {
         struct fl_client_route *route = route_of(link);
 
-        /* A cluster that fails is no longer the source. */
+        /* A request that was never sent waits for a read from the source. If that cluster has
+         * failed, another one is the source now, and the request waits for its table. */
         if (route->target == NULL &&
             (routing->source == target || !read_table(routing, routing->source)))
             schedule(routing, route, 0);
@@ -289,7 +328,9 @@ void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target,
         schedule(routing, route, target->refusal.until_ms);
         is_still_home = true;
     }
-    if (is_still_home) /* a replaced cluster refuses its names, and lacks the newer table */
+    /* The cluster refuses a name that the table still assigns to it. It may have been replaced, and
+     * then only the other clusters have the newer table. */
+    if (is_still_home)
         fl_routing_unreachable(routing, target, now_ms);
 }
 
@@ -298,7 +339,8 @@ bool fl_routing_has_news(const struct fl_routing *routing, const struct fl_targe
     return target->announced > (routing->table != NULL ? routing->table->version : 0);
 }
 
-/* Reads the table for the sake of this cluster, ever more rarely while that lasts. */
+/* Reads the table because this cluster fails, or has announced a newer table. The reads become
+ * rarer for as long as that lasts. */
 static void renew_table(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms)
 {
     if (target->is_reading ||
@@ -310,7 +352,8 @@ static void renew_table(struct fl_routing *routing, struct fl_target *target, ui
         (void)read_table(routing, target);
 }
 
-/* Each cluster of the table in turn, and the configured one, which a restored table lacks. */
+/* Chooses the next cluster to read the table from. The clusters of the table take turns. So does
+ * the configured cluster if the table lacks it, as after a restore. */
 static struct fl_target *next_source(const struct fl_routing *routing)
 {
     const struct fl_placement *table = routing->table;
@@ -330,7 +373,9 @@ void fl_routing_unreachable(struct fl_routing *routing, struct fl_target *target
 
 /* ---- Which cluster answers ---- */
 
-/* Two restores of one lost cluster share a predecessor. The way back would lower tokens. */
+/* Whether the cluster was restored from the target or from one of its predecessors. Two restores of
+ * one lost cluster share a predecessor, so each looks like the other's successor. The client
+ * therefore never returns to a cluster that it has left, where tokens would be lower. */
 static bool is_successor(const struct fl_target *target, const struct fl_lineage *cluster)
 {
     if (fl_lineage_has(&target->past, cluster->ids[0]))
@@ -344,7 +389,8 @@ static bool is_successor(const struct fl_target *target, const struct fl_lineage
 bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
                      const struct fl_lineage *cluster, uint64_t version, uint64_t now_ms)
 {
-    /* Then only a table names its successor: names may have moved since the backup. */
+    /* If the table lists the cluster, only a newer table may name its successor, because names may
+     * have moved since the backup. */
     bool is_placed =
         routing->table != NULL && fl_placement_find(routing->table, target->instance) >= 0;
 
@@ -355,7 +401,8 @@ bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
     if (target->instance != cluster->ids[0] && !is_placed && is_successor(target, cluster) &&
         find_target(routing, cluster->ids[0]) == NULL)
         succeed(routing, target, cluster->ids[0]);
-    /* An outdated stranger must not hide the newer table of another endpoint. */
+    /* Another cluster at these endpoints can only raise the announced version. Otherwise its
+     * outdated table would hide a newer one that a different endpoint has announced. */
     if (version > target->announced || (version != 0 && target->instance == cluster->ids[0]))
         target->announced = version;
     if (target->instance != cluster->ids[0]) {
@@ -364,7 +411,7 @@ bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
     }
     fl_lineage_add(&target->past, cluster->ids + 1, cluster->n - 1);
     if (target == routing->configured)
-        routing->source = target; /* the nearest */
+        routing->source = target; /* it is probably the nearest cluster */
     if (fl_routing_has_news(routing, target))
         renew_table(routing, target, now_ms);
     return true;
@@ -389,9 +436,11 @@ bool fl_routing_is_wrong_cluster(const struct fl_error_info *error)
 
 bool fl_routing_leaves_endpoint(const struct fl_error_info *error)
 {
-    if (error->code == FL_E_NO_LEADER) /* every endpoint would give these two answers */
+    /* Every endpoint would give these two answers, so leaving would not help. */
+    if (error->code == FL_E_NO_LEADER)
         return !has_reason(error, "WATCH_INTERRUPTED") && !has_reason(error, "CHANGE_RUNNING");
-    /* A gateway gives reasons. FL_E_CLOSED: the client itself has cancelled the call. */
+    /* A gateway's errors have a reason, so an error without one comes from a proxy or the network.
+     * FL_E_CLOSED only means that the client itself has cancelled the call. */
     return has_reason(error, "") && error->code != FL_OK && error->code != FL_E_CLOSED;
 }
 
@@ -410,14 +459,16 @@ static bool may_repeat(const struct fl_client_route *route, const struct fl_rout
                (!failure->was_sent || fl_routing_is_wrong_cluster(failure->error));
     case FL_ROUTE_WATCH:
         return is_temporary || code == FL_OK;
-    case FL_ROUTE_ACQUIRE: /* it went on to a successor, in the session of the replaced cluster */
+    /* The acquire has failed at this target before. If it was then sent to the target's successor,
+     * it still used the replaced cluster's session. */
+    case FL_ROUTE_ACQUIRE:
         return code == FL_E_SESSION_GONE && route->target == failure->target && has_time;
     default:
         return false;
     }
 }
 
-/* Whether a newer table, here or at the cluster, can end the refusal. */
+/* Whether the refusal can end once the client or the cluster has a newer table. */
 static bool awaits_table(const struct fl_routing *routing, const struct fl_client_route *route,
                          const struct fl_route_failure *failure)
 {
@@ -455,7 +506,8 @@ bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
 void fl_routing_read_first(struct fl_routing *routing, struct fl_client_route *route,
                            uint64_t now_ms, uint64_t until_ms)
 {
-    if (until_ms < now_ms + routing->timeout_ms / 4) /* a short wait needs its home, too */
+    /* Even a short wait gets enough time to find its home. */
+    if (until_ms < now_ms + routing->timeout_ms / 4)
         until_ms = now_ms + routing->timeout_ms / 4;
     if (until_ms > now_ms + routing->timeout_ms)
         until_ms = now_ms + routing->timeout_ms;
@@ -470,7 +522,7 @@ static void notify_followers(struct fl_routing *routing)
     routing->has_new_homes = false;
     fl_list_init(&left);
     fl_list_move_all(&left, &routing->followers);
-    while (!fl_list_is_empty(&left)) { /* one follower may cancel others */
+    while (!fl_list_is_empty(&left)) { /* a callback may remove other followers from the list */
         struct fl_follower *follower =
             FL_CONTAINER_OF(fl_list_first(&left), struct fl_follower, link);
 
@@ -496,7 +548,7 @@ void fl_routing_tick(struct fl_routing *routing, uint64_t now_ms)
             routing->tick_at_ms = route_of(link)->send_at_ms;
     }
     routing->effects->set_timer(routing->ctx, routing->tick_at_ms);
-    while (!fl_list_is_empty(&due)) { /* one request may cancel others */
+    while (!fl_list_is_empty(&due)) { /* a callback may remove other requests from the list */
         struct fl_client_route *route = route_of(fl_list_first(&due));
 
         fl_list_remove(&route->link);

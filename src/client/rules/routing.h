@@ -1,8 +1,9 @@
-/* Decides where the client's requests go: to which cluster, when to another endpoint, and what is
- * sent again. README.md has the rules. No I/O: functions get the time, and effects go through
- * `fl_routing_effects`. home.c drives it from the event loop; a simulator can do the same.
+/* Decides which cluster gets a request, when to leave an endpoint, and what is sent again.
+ * routing.c tells the story. This code does no I/O: its functions get the time, and its decisions
+ * go out through `fl_routing_effects`. The owner, link/home.c, carries them out on the event loop.
  *
- * Without a placement table, the configured cluster is the home of every name. */
+ * The cluster that grants a name is the name's home. Without a placement table, the configured
+ * cluster is the home of every name. */
 #ifndef FL_CLIENT_RULES_ROUTING_H
 #define FL_CLIENT_RULES_ROUTING_H
 
@@ -17,41 +18,44 @@ struct fl_pause {
     unsigned n_in_row;
 };
 
-/* A cluster, as a part of the owner's object for it. Starts with all zeros. */
+/* A target is one cluster. The owner embeds it in its own object for that cluster, and sets it to
+ * zero at first. */
 struct fl_target {
-    struct fl_list link;       /* in fl_routing.targets */
-    _Atomic uint64_t instance; /* the ID that requests expect; 0: not known yet. Any thread */
-    struct fl_lineage past;    /* clusters that it has succeeded */
-    bool is_reading;           /* its table */
-    struct fl_pause refusal;   /* while it refuses names although it is their home */
-    struct fl_pause renewal;   /* between reads of the table while it fails */
-    uint64_t announced;        /* the version of the newest table at its endpoints */
+    struct fl_list link; /* in fl_routing.targets */
+    /* The cluster ID that requests expect, or 0 if it is not known yet. Any thread may read it. */
+    _Atomic uint64_t instance;
+    struct fl_lineage past;  /* the clusters that it has replaced */
+    bool is_reading;         /* a read of its table is running */
+    struct fl_pause refusal; /* between attempts while it refuses its own names */
+    struct fl_pause renewal; /* between reads of the table while it fails */
+    uint64_t announced;      /* the version of the newest table at its endpoints */
 };
 
 enum fl_route_kind {
-    FL_ROUTE_ACQUIRE,   /* only follows its name: the session repeats it within a cluster */
+    FL_ROUTE_ACQUIRE,   /* resent only to follow its name; the session does other retries */
     FL_ROUTE_CALL,      /* safe to repeat */
     FL_ROUTE_CALL_ONCE, /* repeated only if no server can have received it */
     FL_ROUTE_WATCH,     /* also resumed if it ends without an error */
     FL_ROUTE_TABLE,     /* a call that any cluster can answer */
 };
 
-/* A request, as a part of the owner's object for it. */
+/* The owner embeds this in its own object for a request. */
 struct fl_client_route {
     /* The owner sets these. */
     enum fl_route_kind kind;
-    const char *name;    /* NULL: it stays at its cluster */
-    const char *prefix;  /* of a list; else NULL */
+    const char *name;    /* NULL if the request stays at its cluster */
+    const char *prefix;  /* the prefix of a list request, or NULL */
     uint64_t give_up_ms; /* 0: the timeout begins with the next failure */
     /* Sends the request again. Called only by fl_routing_tick(), and may use the routing. */
     void (*send)(struct fl_client_route *route, struct fl_target *target);
 
     struct fl_list link;      /* in fl_routing.waiting; to cancel, remove it */
     struct fl_target *target; /* where it failed; NULL: not sent yet */
-    uint64_t send_at_ms;      /* UINT64_MAX: after the table of `target` was read */
+    uint64_t send_at_ms;      /* UINT64_MAX while it waits for the table of `target` */
 };
 
-/* A wait or a watch. Its cluster may never say that the name has another home. */
+/* A follower is a wait or a watch that is notified of each new table, because its cluster may never
+ * say that the name has moved. */
 struct fl_follower {
     struct fl_list link; /* in fl_routing.followers; to cancel, remove it */
     /* Homes may have changed. Called only by fl_routing_tick(), before any route's `send`. */
@@ -63,22 +67,25 @@ struct fl_route_failure {
     struct fl_target *target;
     const struct fl_error_info *error;
     bool was_sent;           /* a server may have received the request */
-    bool has_new_credential; /* instead of the one that the server has refused */
+    bool has_new_credential; /* the client has replaced the credential that was refused */
 };
 
-/* None may call back into the routing. Errors: FL_E_NOMEM; FL_E_INVALID for `endpoints`. */
+/* None of these functions may call back into the routing. They can fail with FL_E_NOMEM, or with
+ * FL_E_INVALID if `endpoints` is invalid. */
 struct fl_routing_effects {
     int (*add_target)(void *ctx, const char *endpoints, struct fl_target **ret_target);
-    /* The configured cluster also keeps those of the application. */
+    /* Replaces the target's endpoints. The configured cluster also keeps the endpoints that the
+     * application has set. */
     int (*set_endpoints)(void *ctx, struct fl_target *target, const char *endpoints);
-    /* Later, call fl_routing_learn() with the answer if there is one, then fl_routing_read_ended().
-     */
+    /* Starts a read. When it ends, call fl_routing_learn() if there is an answer, and then
+     * fl_routing_read_ended() in any case. */
     int (*read_table)(void *ctx, struct fl_target *target);
     /* Call fl_routing_tick() at this time, instead of the time that was set before. */
     void (*set_timer)(void *ctx, uint64_t at_ms);
     /* The target is another cluster from now on: close its connections. */
     void (*reconnect)(void *ctx, struct fl_target *target);
-    /* Why no endpoint of the target can be reached. Leaves `error` unchanged if one can. */
+    /* Explains why no endpoint of the target can be reached. Leaves `error` unchanged if one
+     * can. */
     void (*connection_error)(struct fl_target *target, struct fl_error_info *error);
 };
 
@@ -93,12 +100,14 @@ struct fl_routing {
     struct fl_placement *table; /* the newest that a cluster sent; owned; NULL: none */
     struct fl_target *placed[FL_PLACEMENT_CLUSTERS_MAX]; /* in the order of the table */
     struct fl_target *source;                            /* where to read the table */
-    _Atomic bool has_read; /* a table, or that there is none. Any thread */
+    /* The client has read a table, or has learned that there is none. Any thread may read this. */
+    _Atomic bool has_read;
 
-    _Atomic bool is_pinned; /* it follows no table and no successor. Any thread */
+    /* The client follows neither a table nor a successor. Any thread may use this. */
+    _Atomic bool is_pinned;
 
     struct fl_list followers;
-    bool has_new_homes;       /* which the followers do not know yet */
+    bool has_new_homes;       /* the followers have not been notified of a change yet */
     bool has_met_short_waits; /* a cluster has refused a wait of more than a day */
     struct fl_list waiting;   /* of fl_client_route.link, oldest first */
     uint64_t tick_at_ms;      /* at most the earliest send_at_ms */
@@ -109,9 +118,10 @@ void fl_routing_init(struct fl_routing *routing, struct fl_target *configured, u
                      uint64_t seed, const struct fl_routing_effects *effects, void *ctx);
 void fl_routing_deinit(struct fl_routing *routing);
 
-/* `name` NULL: the configured cluster. */
+/* Returns the home of the name, or the configured cluster if `name` is NULL. */
 struct fl_target *fl_routing_home(const struct fl_routing *routing, const char *name);
-/* All clusters that may grant names with this prefix, by ID. Returns their number. */
+/* Finds all clusters that may grant names with this prefix, sorts them by ID, and returns their
+ * number. */
 size_t fl_routing_homes(const struct fl_routing *routing, const char *prefix,
                         struct fl_target *ret_homes[FL_PLACEMENT_CLUSTERS_MAX]);
 
@@ -119,31 +129,35 @@ bool fl_routing_is_home(const struct fl_routing *routing, const struct fl_target
                         const char *prefix);
 void fl_routing_follow(struct fl_routing *routing, struct fl_follower *follower);
 
-/* A response at an endpoint of `target` names its cluster, and the version of its table. False: it
- * is another cluster, so do not use the response. */
+/* Call this with the cluster and the table version that a response names. Returns false if the
+ * response is from another cluster than `target`, and must not be used. */
 bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
                      const struct fl_lineage *cluster, uint64_t version, uint64_t now_ms);
-/* Whether the cluster has announced a newer table: a prefix may have more homes than are known. */
+/* Whether the cluster has announced a newer table than ours. A prefix may then have homes that we
+ * do not know. */
 bool fl_routing_has_news(const struct fl_routing *routing, const struct fl_target *target);
-/* An endpoint of `target` sent its ID (0: none) and its table ("": none). FL_E_NOMEM;
- * FL_E_PROTOCOL: invalid table. Then the routing keeps the table that it has. */
+/* An endpoint of `target` has sent its cluster ID (0 for none) and its table ("" for none). Fails
+ * with FL_E_NOMEM, or with FL_E_PROTOCOL if the table is invalid. The routing then keeps the table
+ * that it has. */
 int fl_routing_learn(struct fl_routing *routing, struct fl_target *target, uint64_t instance,
                      const char *table);
 void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms);
-/* The cluster does not serve: it may have new endpoints or a successor, or have lost its names. */
+/* Reports that the cluster does not serve. The routing looks for a newer table, because the cluster
+ * may have new endpoints or a successor, or its names may have moved. */
 void fl_routing_unreachable(struct fl_routing *routing, struct fl_target *target, uint64_t now_ms);
 
-/* A cluster answered that it does not grant the name. */
+/* Whether a cluster has answered that it does not grant the name. */
 bool fl_routing_is_wrong_home(const struct fl_error_info *error);
-/* Another cluster than the expected one has refused the request. */
+/* Whether the request was refused because it reached another cluster than it expected. */
 bool fl_routing_is_wrong_cluster(const struct fl_error_info *error);
 /* Whether calls go to the next endpoint after a call or stream has ended with this error. */
 bool fl_routing_leaves_endpoint(const struct fl_error_info *error);
-/* True: route->send() follows. False: the error is final. */
+/* Returns true if route->send() will be called later, and false if the error is final. */
 bool fl_routing_retry(struct fl_routing *routing, struct fl_client_route *route,
                       const struct fl_route_failure *failure);
-/* route->send() follows a read of the table; without an answer, the timeout or `until_ms`, but at
- * least a quarter of the timeout. */
+/* Reads the table, and then calls route->send(). If the read gets no answer, the request is sent
+ * after the timeout or at `until_ms`, whichever is earlier, but not before a quarter of the timeout
+ * has passed. */
 void fl_routing_read_first(struct fl_routing *routing, struct fl_client_route *route,
                            uint64_t now_ms, uint64_t until_ms);
 void fl_routing_tick(struct fl_routing *routing, uint64_t now_ms);

@@ -1,4 +1,9 @@
-/* Shared by the files that implement fast_sessions.h. */
+/* The state and the functions that the files of this folder share. fast_sessions.h is their
+ * interface.
+ *
+ * A fast lock is a key in Redis. Each session has a list in Redis, with an entry for each grant,
+ * and a mark in the cluster's log says where that list is. A round is one reading of the list. An
+ * order is a command for Redis or the leader, whose result arrives as a later event. */
 #ifndef FL_GATEWAY_FAST_FAST_INTERNAL_H
 #define FL_GATEWAY_FAST_FAST_INTERNAL_H
 
@@ -18,7 +23,7 @@
 struct fl_fast_sessions {
     struct fl_map sessions;        /* by ID */
     struct fl_map holds, acquires; /* by session and name */
-    struct fl_map releases;        /* K10 */
+    struct fl_map releases;        /* recent releases, to repeat if Redis loses them */
     size_t n_releases;
     struct fl_heap timers;          /* of sessions */
     struct fl_list effects, orders; /* not taken yet; without a result yet */
@@ -26,7 +31,7 @@ struct fl_fast_sessions {
     struct fl_list beats;           /* with a verdict */
     uint64_t now_ms, leaderless_ms; /* of the last event */
     uint64_t n_disconnects;
-    char *refusal; /* why this gateway's Redis does not count; NULL: it does */
+    char *refusal; /* why this gateway must not use its Redis; NULL if it may */
     bool is_mixed;
     struct fl_hash_key key;
     uint32_t random;
@@ -35,10 +40,12 @@ struct fl_fast_sessions {
     struct fl_map usage; /* counters for quotas */
 };
 
-/* In rising order of what they do. */
+/* What has started a round. If several kinds are wanted for the next round, it gets the highest. */
 enum round_kind {
     ROUND_NONE,
-    ROUND_LOOK, /* without a heartbeat: only updates the cache, except for K8 */
+    /* No heartbeat has started it, so it only updates the cache, except during an upgrade from
+     * 0.2.0. */
+    ROUND_LOOK,
     ROUND_CALL,
     ROUND_STREAM,
 };
@@ -49,17 +56,19 @@ struct round {
     uint64_t number, began_ms, cursor;
     size_t n_orders;
     bool began_mixed;
-    bool has_failed; /* it reads no further, and proves nothing */
+    bool has_failed; /* the round reads no further, and proves nothing */
 };
 
 /* What this gateway knows about the session's list. */
 struct list {
     uint64_t place;
-    uint64_t read_ms;     /* the start of the last complete round for a heartbeat; 0: none */
-    bool is_down;         /* the last order for it has failed */
-    bool is_lost;         /* by the last check (K9) */
-    bool refuses_entries; /* the last one has failed; a full server still does all else */
-    uint64_t added_ms;    /* when the last entry was sent */
+    uint64_t read_ms; /* the start of the last complete round for a heartbeat; 0: none */
+    bool is_down;     /* the last order for it has failed */
+    bool is_lost;     /* the last check found a mark, but no list */
+    /* The last attempt to add an entry has failed. A full server refuses entries, but still answers
+     * all other orders. */
+    bool refuses_entries;
+    uint64_t added_ms; /* when the last entry was sent */
 };
 
 /* The steps that get a session its mark. */
@@ -92,12 +101,13 @@ struct fast_session {
     uint32_t ttl_ms, lock_delay_ms;
 
     uint64_t mark, sealed_mark; /* 0: none */
-    uint64_t mark_until_ms;     /* then the leader is asked again */
-    uint64_t may_open_until_ms; /* the leader has just said that there is no mark (K9) */
+    uint64_t mark_until_ms;     /* after this time, the leader is asked for the mark again */
+    /* Until then a list may be opened, because the leader has just said that there is no mark. */
+    uint64_t may_open_until_ms;
     enum fl_list_rule list_rule;
     struct marking marking;
     struct list list;
-    bool is_upgrading; /* K8 */
+    bool is_upgrading; /* gateways of 0.2.0 may still get its heartbeats */
 
     struct fl_list calls, holds, beats, releases, undos; /* in their order of arrival */
     size_t n_own_holds, n_renewals, n_undos, n_orders;
@@ -130,18 +140,22 @@ struct hold {
     fl_token token;
     uint64_t request_id;
     uint64_t place;      /* in the pages of `opened` */
-    uint64_t round;      /* the last one that had it in its list, or began before its grant */
+    uint64_t round;      /* the last round that listed it, or that began before its grant */
     uint64_t renewed_ms; /* when this gateway sent its last grant or renewal that succeeded */
-    uint64_t seen_ms;    /* when it was last known to be in order */
+    uint64_t seen_ms;    /* when it was last known to be held */
     int fault; /* the result of its last renewal; if it is LOST, of the one that showed that */
-    unsigned n_calls; /* that use it */
+    unsigned n_calls; /* the number of calls that use it */
     bool is_of_stream;
-    bool is_listed;    /* in the last round for a heartbeat, so such a heartbeat needs its key */
-    bool is_renewing;  /* ... or looks up why its key is gone */
+    /* The last round for a heartbeat found its entry, so a unary heartbeat succeeds only if its key
+     * is fresh. */
+    bool is_listed;
+    bool is_renewing;  /* a renewal runs, or the lookup of why its key is gone */
     bool renews_again; /* a heartbeat has come meanwhile */
-    bool is_named;     /* by a resume (K11) */
+    bool is_named;     /* the client has named it in a resume */
     bool is_told;      /* the session's present stream knows it */
-    struct fl_buf call_ids; /* of this gateway's entries, 64 bits each; empty: not our grant */
+    /* The calls for which this gateway has added entries, 64 bits each. It is empty if another
+     * gateway has granted the lock. */
+    struct fl_buf call_ids;
     struct share share;
     char name[];
 };
@@ -161,16 +175,17 @@ struct call {
     struct fast_session *session;
     enum call_state {
         CALL_IDENTIFYING, /* waits for the leader's information about the session */
-        CALL_RECOUNTING,  /* waits for a round: it may end holds */
+        CALL_RECOUNTING,  /* is over its quota, and waits for a round to count again */
         CALL_ACQUIRING,
         CALL_LOCATING, /* asks the leader whether the list has another place now */
-        CALL_PROBING,  /* K12 */
+        CALL_PROBING,  /* checks that the list's server accepts writes */
         CALL_MARKING,
         CALL_LISTING,
         CALL_UNLISTING, /* a release: first the entries, ... */
         CALL_DELETING,  /* ... then the key */
     } state;
-    /* Why it should end. An attempt that Redis already has may still be granted. */
+    /* Why the call should end early. An attempt that Redis has already received may still be
+     * granted. */
     enum call_end {
         END_NONE,
         END_CANCELLED, /* its client still takes a grant */
@@ -190,30 +205,33 @@ struct call {
     bool is_unary;    /* a release: it did not come on the stream */
     bool leaves_note; /* a release: another gateway has granted the lock */
     bool needs_list;  /* a release: it fails without the list */
-    bool skips_list;  /* it does not wait for its entry (K13) */
+    bool skips_list;  /* it does not wait for its entry to be added or removed */
     bool has_located, has_probed;
     struct acquire *acquire;
     struct hold *hold;
-    uint64_t sent_ms, place; /* of its grant */
-    uint64_t mark, round;    /* of its entry; that it waits for */
+    uint64_t sent_ms, place; /* when the acquire was sent, and which server granted it */
+    uint64_t mark, round;    /* the mark of its entry, and the round that it waits for */
     char identity[FL_IDENTITY_MAX + 1];
     char name[];
 };
 
-/* K3 and K5 share this time, which leaves a margin for the rates of the clocks. */
+/* A quarter of the TTL, less a margin for the rates of the clocks. A grant may take one quarter to
+ * be listed, and a reading of the list stays fresh for the other three. */
 static inline uint64_t quarter_ms(const struct fast_session *session)
 {
     return fl_lease_validity_ms(session->ttl_ms) / 4;
 }
 
-/* For the time when this gateway renewed a key, or read the list. 0: never. */
+/* Whether a renewal or a reading of the list that was sent at `sent_ms` is recent enough to
+ * acknowledge a heartbeat. 0 means that there was none. */
 static inline bool is_fresh(const struct fast_session *session, uint64_t sent_ms)
 {
     return sent_ms != 0 && session->all->now_ms < sent_ms + 3 * quarter_ms(session) &&
            session->all->refusal == NULL;
 }
 
-/* Its key cannot have expired, and the note of its release would still be in the list. */
+/* Whether the hold was seen so recently that its key cannot have expired. If it was released since,
+ * the note of that release is still in the list. */
 static inline bool is_recent(const struct hold *hold)
 {
     return hold->session->all->now_ms < hold->seen_ms + 2 * (uint64_t)hold->session->ttl_ms;
@@ -305,17 +323,17 @@ void fl_fast__free_hold(struct hold *hold);
 /* --- fast_locks.c --- */
 
 void fl_fast__request(struct fast_session *session, const struct fl_fast_event *event);
-/* The leader has answered FL_FAST_FX_IDENTIFY or FL_FAST_FX_MARK, or a round has ended: continues
- * the calls in this state. `failure` may be NULL; else they get it. */
+/* Continues the calls that wait in this state, after the leader has answered FL_FAST_FX_IDENTIFY or
+ * FL_FAST_FX_MARK, or a round has ended. If `failure` is not NULL, the calls fail with it. */
 void fl_fast__continue_calls(struct fast_session *session, enum call_state state,
                              const struct fl_reply *failure);
 struct fl_reply fl_fast__failure_of_redis(const struct fl_fast_event *result);
 void fl_fast__acquire_waits(struct acquire *acquire);
 /* Ends the acquires of the session's stream: all, or only those of the hold's request. */
 void fl_fast__end_stream_calls(struct fast_session *session, const struct hold *hold);
-/* A release that nobody waits for. */
+/* Starts a release whose answer nobody waits for. */
 void fl_fast__release_hold(struct hold *hold);
-/* The session has ended. */
+/* Ends all calls of a session that has ended. */
 void fl_fast__end_calls(struct fast_session *session);
 void fl_fast__free_calls(struct fast_session *session);
 
@@ -350,7 +368,7 @@ void fl_fast__count_if_named(struct hold *hold);
 
 /* Starts a round now, or after the present one. Returns its number. */
 uint64_t fl_fast__want_round(struct fast_session *session, enum round_kind kind);
-/* The present round, if any, does not count. */
+/* If a round is running, discards its result, and starts another one after it. */
 void fl_fast__repeat_round(struct fast_session *session);
 
 /* --- fast_undos.c --- */

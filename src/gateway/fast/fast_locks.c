@@ -1,11 +1,42 @@
-/* Acquire, Release and Cancel on the fast tier.
+/* Acquires, releases and cancels fast locks for clients that reach Redis through a gateway.
+ *
+ * A fast lock is a key in Redis, which expires unless the session's heartbeats renew it. But the
+ * next heartbeat may reach another gateway, and this gateway may crash at any moment. The other
+ * gateway must still find the key, or it would acknowledge heartbeats while the key expires.
+ *
+ * So a grant is recorded where every gateway can find it. Each session has a list of its locks in
+ * Redis, with an entry for each grant. The cluster's log has a mark, which says that the session
+ * has a list, and on which Redis server. An acquire sets the key, makes sure of the mark, adds the
+ * entry, and only then answers. The mark comes after the key, because the unary heartbeats of a
+ * marked session need Redis: a session that never got a lock should not fail when Redis is down.
+ *
+ * Suppose that Bob uses unary calls, has a TTL of 10 s, and acquires his first lock. Redis grants
+ * the key for 20 s. The gateway opens a list, has the leader write the mark, and adds the entry. If
+ * that is done within 2.4 s, about a quarter of the TTL, Bob gets his grant. If it takes longer,
+ * the gateway repeats the acquire, which renews the same key, and adds the entry again. Bob's
+ * release removes the entry first, and then the key. In the other order, a gateway could find an
+ * entry without its key, and report a loss.
+ *
+ * A fast lock is only as safe as Redis, which can lose keys in a restart or a failover. Apart from
+ * that, Redis gives a key to only one owner, so there can be two holders only if a key disappears
+ * while its client trusts it. Two rules prevent that:
+ *
+ * - A grant is answered only while its key is new. Even a heartbeat that has just missed the entry
+ *   cannot make the client trust the lock for longer than the key lasts.
+ * - A call that fails does not delete its key, because a retry at another gateway may have received
+ *   the same grant. The key is deleted only if the client releases or withdraws it, or the session
+ *   has ended. Otherwise it expires.
+ *
+ * A client on a stream can be told of a single loss, so it depends less on the list. If the list's
+ * server is down, it gets its grant without an entry, provided that the key is still fresh. Our
+ * libraries also name their locks whenever they resume a session, so their grants and releases need
+ * not wait for the list.
+ *
+ * A call passes through these states, and skips those in brackets if it can:
  *
  *     acquire:  identifying -> [locating] -> [probing] -> [recounting] -> acquiring
  *               -> [marking] -> listing
- *     release:  identifying -> unlisting -> [locating -> unlisting] -> deleting
- *
- * A session is marked only once Redis has granted a lock, so that a Redis that is down costs no
- * session its heartbeats. After a late entry, the call acquires again: that renews its key. */
+ *     release:  identifying -> unlisting -> [locating -> unlisting] -> deleting */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,12 +44,14 @@
 #include "base/assert.h"
 #include "gateway/fast/fast_internal.h"
 
-/* A3, as on the leader. */
+/* Only a session's owner may use it. The leader does not see fast requests, so the gateway checks
+ * that. */
 #define ANOTHER_OWNER "the session belongs to another identity: use the credential of that identity"
-/* How long after its wait a call repeats steps that were too slow. */
+/* A call repeats steps that were too slow until this time after the end of its wait. */
 #define REPEAT_MS 2000
 #define TOO_SLOW  "Redis or the leader answers too slowly to renew the lock within the session's TTL"
-/* An entry this recent serves as the probe, so a busy session needs no further script. */
+/* An entry that was added this recently shows that the list accepts writes, so a busy session needs
+ * no probe. */
 #define WRITABLE_MS 100
 
 static void begin(struct call *call);
@@ -122,7 +155,10 @@ void fl_fast__release_hold(struct hold *hold)
     unlist(call);
 }
 
-/* The call will not answer the grant that it has. Another call may have answered it (K1). */
+/* The call ends without passing its grant on. Another call of the same request may have done so,
+ * and then the client trusts the key. So unless the client has withdrawn the request, or the
+ * session has ended without a lock delay, the key stays, and only this call's own entry is
+ * removed. */
 static void leave_grant(struct call *call)
 {
     const struct fast_session *session = call->session;
@@ -144,7 +180,9 @@ static void refuse(struct call *call, struct fl_reply reply)
             ? fl_fast__find_hold(call->session, fl_str_from(call->name), 0, call->request_id)
             : NULL;
 
-    if (earlier != NULL) /* the client gives up the request, and must learn of its grant again */
+    /* The client gives up this request. If an earlier copy of it was granted, the stream must be
+     * told of that grant again. */
+    if (earlier != NULL)
         earlier->is_told = false;
     if (call->type == FL_REQ_ACQUIRE)
         leave_grant(call);
@@ -158,7 +196,7 @@ static void refuse_as_ended(struct call *call)
     refuse(call, answer_of(call, has_session ? FL_ANS_CANCELLED : FL_ANS_SESSION_NOT_FOUND));
 }
 
-/* --- An acquire's entry (K3) --- */
+/* --- An acquire's entry in the list --- */
 
 static void grant(struct call *call)
 {
@@ -188,7 +226,8 @@ static bool has_time_to_repeat(const struct call *call)
     return now_ms(call) <= call->wait_until_ms + REPEAT_MS;
 }
 
-/* `listing` is the result of FL_FAST_FX_ADD. NULL: a stream continues without its entry. */
+/* Decides whether the grant can be answered now, or which step must be repeated. `listing` is the
+ * result of FL_FAST_FX_ADD, or NULL if a stream continues without its entry. */
 static void continue_after_listing(struct call *call, const struct fl_fast_event *listing)
 {
     struct fast_session *session = call->session;
@@ -204,7 +243,8 @@ static void continue_after_listing(struct call *call, const struct fl_fast_event
         refuse_as_ended(call);
     else if (listing != NULL && listing->code != FL_OK)
         refuse(call, fl_fast__failure_of_redis(listing));
-    else if (session->all->refusal != NULL) /* reported since the call began */
+    /* set since the call began: we must not use this Redis */
+    else if (session->all->refusal != NULL)
         refuse(call, refusal_of(FL_REPLY_FAST_FAILED, session->all->refusal));
     else if ((listing != NULL && listing->number == ENTRY_WAS_REMOVED) ||
              call->hold->state == HOLD_RELEASED)
@@ -226,8 +266,9 @@ static void on_listed(void *subject, const struct fl_fast_event *result)
     continue_after_listing(call, call->call_id != 0 || result->code == FL_OK ? result : NULL);
 }
 
-/* K13. A unary heartbeat may have ended the mark, and without a mark no resume finds the lock. The
- * next round repairs any other failure. */
+/* Handles the result of an entry that the grant did not wait for. If the list is sealed, a unary
+ * heartbeat has ended the mark. The session then needs a new mark, or no resume would find the
+ * lock. The next reading of the list repairs any other failure. */
 static void on_listed_after_grant(void *subject, const struct fl_fast_event *result)
 {
     struct fast_session *session = subject;
@@ -282,7 +323,8 @@ static bool may(const struct call *call, const struct fl_fast_event *event, enum
                           fl_str_from(call->name));
 }
 
-/* The rules have changed during the wait. A key that Redis has granted expires (K1). */
+/* The access rules have changed during the wait. If Redis has granted the key, it is left to
+ * expire. */
 static void refuse_as_denied(struct call *call)
 {
     struct fl_str identity = fl_str_from(call->identity);
@@ -300,7 +342,8 @@ static void take_grant(struct call *call, const struct fl_fast_event *result)
 
     if (hold->state != HOLD_HELD)
         hold->state = HOLD_UNCONFIRMED;
-    hold->request_id = call->request_id; /* a release does not know it */
+    /* A hold that a release has created does not have the request ID yet. */
+    hold->request_id = call->request_id;
     fl_fast__count(call->session, hold->name, &hold->share, (struct share){.is_held = true});
     if (call->hold != hold)
         leave_grant(call);
@@ -334,7 +377,9 @@ static void continue_after_acquire(struct call *call, const struct fl_fast_event
         refuse(call, failure_of_quota(refusal));
     else if (result->code == FL_E_CLOSED ||
              (result->code == FL_E_HELD && result->now_ms < call->wait_until_ms))
-        acquire_key(call); /* it had joined the acquire of another call */
+        /* The call had joined the acquire of another call, and that acquire has ended before this
+         * call's wait is over. */
+        acquire_key(call);
     else if (result->code == FL_E_HELD)
         refuse_as_held(call, result);
     else
@@ -443,7 +488,8 @@ static void on_probed(void *subject, const struct fl_fast_event *result)
 {
     struct call *call = subject;
 
-    /* An entry that took as long would be late (K3). */
+    /* A slow probe does not count, because an entry that took as long would be too late for its
+     * grant. */
     call->has_probed = now_ms(call) <= result->sent_ms + quarter_ms(call->session);
     if (call->end != END_NONE)
         refuse_as_ended(call);
@@ -455,8 +501,11 @@ static void on_probed(void *subject, const struct fl_fast_event *result)
         begin(call);
 }
 
-/* K12. Each gateway must find out for itself, since a retry can reach any of them. False: the call
- * may continue. */
+/* Makes a unary acquire wait until the list's server has accepted a write. Returns false if the
+ * call may continue. Without this check, a call would set its key, fail to add its entry, and leave
+ * the key behind, and its retries would keep the name blocked. The probe is a write that changes
+ * nothing, because a server without free memory still answers reads. Each gateway must probe for
+ * itself, since a retry can reach any of them. */
 static bool is_held_up_by_list(struct call *call)
 {
     struct fast_session *session = call->session;
@@ -495,7 +544,7 @@ static void begin_acquire(struct call *call)
         acquire_key(call);
     } else if (call->state == CALL_RECOUNTING || session->n_own_holds == 0) {
         refuse(call, failure_of_quota(&refusal));
-    } else { /* the client may have released locks through another gateway */
+    } else { /* count again: another gateway may have released some of its locks */
         await_round(call);
     }
 }
@@ -513,7 +562,8 @@ static void on_deleted(void *subject, const struct fl_fast_event *result)
         finish(call, answer_of(call, FL_ANS_STALE_TOKEN));
         return;
     }
-    /* Without an answer, the release continues. */
+    /* The token counts as released even if Redis has not answered, because the deletion
+     * continues. */
     session->released[session->n_released++ % RELEASED_TOKENS] = call->token;
     finish(call,
            result->code == FL_OK ? answer_of(call, FL_ANS_OK) : fl_fast__failure_of_redis(result));
@@ -530,7 +580,8 @@ static void delete_key(struct call *call)
                                                               .done = on_deleted});
 }
 
-/* A later round removes the entry (K10). */
+/* The list's server is failing. The release is remembered, so that a later reading of the list
+ * removes the entry. */
 static void delete_key_without_list(struct call *call)
 {
     fl_fast__remember_release(call->session, fl_str_from(call->name), call->token);
@@ -552,7 +603,8 @@ static void on_unlisted(void *subject, const struct fl_fast_event *result)
         delete_key_without_list(call);
 }
 
-/* K13. A later round removes an entry that has stayed (K10). */
+/* Handles the result of a removal that the release did not wait for. If it has failed, a later
+ * reading of the list removes the entry. */
 static void on_unlisted_with_key(void *subject, const struct fl_fast_event *result)
 {
     if (result->code != FL_OK)
@@ -604,7 +656,9 @@ static void begin_release(struct call *call)
     const struct hold *hold = fl_fast__find_hold(call->session, name, call->token, 0);
     bool is_unused = hold == NULL || (hold->state == HOLD_RELEASED && hold->n_calls == 0);
 
-    if (hold == NULL || !hold->is_told) /* a stream gets `opened` if the lock returns */
+    /* If the stream knows the lock, it gets `opened` again should the entry return. Any other
+     * release must be remembered. */
+    if (hold == NULL || !hold->is_told)
         fl_fast__remember_release(call->session, name, call->token);
     else if (call->is_unary)
         fl_fast__tell_loss(hold, "the lock was released by a call outside the session's stream");
@@ -659,10 +713,11 @@ void fl_fast__end_calls(struct fast_session *session)
     }
 }
 
-/* Takes back what was answered: the entry of a unary call, or a grant on a stream. */
+/* Takes back a grant that was already answered. For a unary call, this removes only the call's
+ * entry. For a stream, it releases the lock. */
 static bool take_back(struct fast_session *session, const struct fl_request *cancel)
 {
-    /* The newest first: most cancels follow their grant closely. */
+    /* The search begins with the newest hold, because most cancels closely follow their grant. */
     for (struct fl_list *at = session->holds.prev; at != &session->holds; at = at->prev) {
         struct hold *hold = FL_CONTAINER_OF(at, struct hold, in_session);
 
@@ -681,8 +736,8 @@ static bool take_back(struct fast_session *session, const struct fl_request *can
     return false;
 }
 
-/* As in the strict tier: ending a call does not cancel a request that another call repeated, and a
- * grant stays unless it is abandoned. */
+/* The rules are the same as for strict locks. Ending one call does not cancel a request that
+ * another call has repeated, and a grant stays unless the client abandons it. */
 static enum fl_answer cancel(struct fast_session *session, const struct fl_request *request)
 {
     fl_call_id call_id = request->cancel.call_id;
@@ -754,7 +809,8 @@ void fl_fast__request(struct fast_session *session, const struct fl_fast_event *
     begin(call);
 }
 
-/* The leader's answer for the session, as the answer to a call. */
+/* The leader has refused a request about the session. This turns its reply into the answer for a
+ * call that has waited for it. */
 static struct fl_reply pass_on(const struct call *call, const struct fl_reply *failure)
 {
     if (failure->status == FL_REPLY_ANSWER)

@@ -1,14 +1,45 @@
-/* Rounds (K4): a gateway compares what it knows with the session's list.
+/* Reads a session's list of fast locks from Redis, renews the keys in it, and repairs the list. One
+ * such reading is called a round.
  *
- *     idle -> reading: the pages of the list -> restoring -> idle
+ * A heartbeat must renew all fast locks of its session, but it may reach a gateway that has granted
+ * none of them. That is why each grant has an entry in the session's list. The list is not always
+ * right, though: when Redis fails over to a replica, it can lose an entry, the removal of an entry,
+ * or the whole list.
  *
- * A round starts the renewals of the listed keys, but does not wait for them: it depends only on
- * the list's server. Redis can lose an entry, the whole list (K9), or a release (K10). */
+ * So each heartbeat starts a round, which reads the list page by page, and compares it with the
+ * locks that this gateway remembers, its holds:
+ *
+ * - The key of each entry is renewed. The round does not wait for the renewals, so that it depends
+ *   only on the list's server.
+ * - If the client has released an entry's lock at this gateway, the lock is released again.
+ * - If a hold has no entry, the gateway adds the entry again, provided that it granted the lock
+ *   itself, or its stream still uses the lock. Otherwise it drops the hold.
+ *
+ * Suppose that Bob uses unary calls, and has a TTL of 10 s. He got lock `a` through gateway 1, and
+ * `b` through gateway 2. His heartbeat reaches gateway 1, whose round finds both entries, and
+ * renews both keys. At his next heartbeat, the entry of `a` is missing, so gateway 1 tries to add
+ * it again. If Redis had lost the entry, that succeeds. But if Bob has released `a` through gateway
+ * 2, that release has left a note in the list. Redis then refuses the entry, and gateway 1 forgets
+ * the lock.
+ *
+ * A round cannot take a lock from its next holder, because a renewal never creates a key. It
+ * succeeds only while the key still has this session's owner and token. A released lock does not
+ * return to the list, because a note lasts longer than any gateway tries to restore the entry. A
+ * round that fails proves nothing: it does not count as a reading, and no hold is dropped because
+ * of a list that was read only in part.
+ *
+ * fast_beats.c acknowledges Bob's heartbeat only if a complete round began, and each listed key was
+ * renewed, within the last 7.2 s. That round may have missed a grant of another gateway. But a
+ * grant is listed within 2.4 s of setting its key, so that key is at most 9.6 s old. A key lasts
+ * for 20 s, and therefore outlasts the 10 s for which Bob trusts it.
+ *
+ *     idle -> reading the pages of the list -> restoring missing entries -> idle */
 #include "base/assert.h"
 #include "gateway/fast/fast_internal.h"
 
 static void advance(struct fast_session *session);
 
+/* An order is a command for Redis. The round moves on when all its orders have their results. */
 static void order_done(struct fast_session *session, const struct fl_fast_event *result)
 {
     FL_ASSERT(session->round.state != ROUND_IDLE && session->round.n_orders != 0);
@@ -19,7 +50,9 @@ static void order_done(struct fast_session *session, const struct fl_fast_event 
 
 /* --- Reading the list --- */
 
-/* K8. A gateway without a leader does not know whether the session lives. */
+/* During an upgrade from 0.2.0, heartbeats may reach an old gateway, which runs no rounds. So the
+ * locks of unary calls are also renewed without a heartbeat. That stops once the gateway has had no
+ * leader for a TTL, because it then cannot know whether the session is alive. */
 static bool is_renewed_without_heartbeat(const struct fast_session *session,
                                          const struct entry *entry)
 {
@@ -44,7 +77,9 @@ static void note_entry(struct fast_session *session, const struct entry *entry)
         fl_fast__renew(hold);
 }
 
-/* K10. False: the client has not released the lock here, or has got it again. */
+/* Redis may have lost a release, or have been down for it. If the client has released this entry's
+ * lock here, releases it again. Returns false if the client has not, or has acquired the lock
+ * again. */
 static bool release_again(struct fast_session *session, const struct entry *entry)
 {
     struct hold *hold;
@@ -64,7 +99,8 @@ static void on_page(void *subject, const struct fl_fast_event *result)
     struct entry entry;
 
     session->round.cursor = result->number;
-    /* A list in a Redis that does not count says nothing about the session's locks. */
+    /* If this gateway must not use its Redis, as when the cluster uses another one, the list says
+     * nothing about the session's locks. */
     session->round.has_failed |= session->all->refusal != NULL || session->state == SESSION_ENDED;
     for (size_t i = 0; i < result->n_entries && !session->round.has_failed; i++)
         if (fl_fast__read_entry(result->entries[i], &entry) && !release_again(session, &entry))
@@ -83,7 +119,8 @@ static void read_page(struct fast_session *session)
 
 /* --- Holds that the list lacks --- */
 
-/* Another gateway has found the list empty. Without a new mark, no heartbeat would start a round,
+/* Another gateway has found the list empty, has sealed it, and has ended the mark that tells
+ * gateways of the list. The session needs a new mark. Otherwise no heartbeat would start a round,
  * and a unary client would never learn of its loss. */
 static void mark_again(struct fast_session *session, uint64_t sealed_mark)
 {
@@ -100,7 +137,7 @@ static void on_restored(void *subject, const struct fl_fast_event *result)
     struct fast_session *session = hold->session;
 
     if (result->code != FL_OK || hold->state != HOLD_HELD) {
-        /* The next round tries again, if the hold still counts. */
+        /* If the lock is still held, the next round tries again. */
     } else if (result->number == ENTRY_IS_LISTED) {
         hold->is_listed = true;
         fl_fast__renew(hold); /* Redis may have lost the key with the entry */
@@ -121,7 +158,8 @@ static void restore_entry(struct hold *hold, fl_call_id call_id)
     hold->session->round.n_orders++;
 }
 
-/* A stream's lock does not depend on the list: only the renewal of its key can show a loss. */
+/* Handles a hold that the list lacks. A stream's lock is not lost for that reason, because it does
+ * not depend on the list: only a failed renewal of its key shows a loss. */
 static void note_missing_entry(struct hold *hold)
 {
     const struct fast_session *session = hold->session;
@@ -147,7 +185,9 @@ static void on_checked(void *subject, const struct fl_fast_event *result)
     order_done(session, result);
 }
 
-/* K9. A stream needs no check: its client compares `opened` with its own locks. */
+/* Checks that the list exists at all. If a session has a mark but no list, Redis has lost the list,
+ * and the session's unary heartbeats must fail. A stream needs no check, because its client
+ * compares `opened` with its own locks. */
 static void check_list(struct fast_session *session)
 {
     if (session->round.kind != ROUND_CALL || session->mark == 0)
@@ -212,8 +252,9 @@ static void end_round(struct fast_session *session)
         fl_fast__relist_if_untold(session);
     if (is_good && session->is_upgrading)
         continue_upgrade(session);
-    /* K6. Only unary heartbeats fail without Redis, so the mark of a stream stays: a stream that
-     * locks now and then would pay two log entries for each lock. */
+    /* A session without fast locks gives up its mark, so that its unary heartbeats no longer need
+     * Redis. A stream keeps its mark, because its heartbeats succeed without Redis anyway. A stream
+     * that locks now and then would otherwise pay two log entries for each lock. */
     if (is_good && round->kind == ROUND_CALL && !session->list.is_lost)
         fl_fast__end_mark_if_unused(session);
     fl_fast__continue_calls(session, CALL_RECOUNTING, NULL);

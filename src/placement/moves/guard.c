@@ -1,4 +1,32 @@
-/* What the driver proves before its first change, so that a refused command changes nothing. */
+/* The checks that `fencelock placement` makes before it changes the placement table.
+ *
+ * The table says which cluster grants each lock name, and the procedure that moves names (driver.h)
+ * keeps each name at one cluster at a time. But that procedure trusts what the operator has typed.
+ * A wrong address can put a cluster into the table that already grants the same names to other
+ * clients, or replace a cluster that is still running. A move can also take names to a cluster that
+ * does not protect them.
+ *
+ * So the command first asks the clusters who they are and what they have, and refuses in these
+ * cases:
+ *
+ * - The endpoints of one cluster lead to two clusters, two names lead to the same cluster, or a
+ *   cluster has the table of another service.
+ * - A cluster that joins has locks in use whose names belong to another cluster.
+ * - A cluster that is to be replaced still answers, may still run, or already has a successor.
+ * - Names would move to a cluster with other access rules, or without their strict prefixes, which
+ *   forbid fast locks.
+ *
+ * Suppose that the table gives `orders/` to the cluster `eu`, and an operator adds a cluster `us`
+ * that has been running on its own. Without a table, `us` grants every name, and one of its clients
+ * holds `orders/1`. If `us` joined, that client would keep its lock, while `eu` could grant
+ * `orders/1` to somebody else. So the command lists the names in use at `us`, finds one that
+ * belongs to `eu`, and tells the operator to stop those clients first.
+ *
+ * These functions only read, so a command that fails its first checks has changed nothing. If a
+ * cluster that should run gives no answer, the check fails. The checks see only the present moment,
+ * and cannot tell a dead cluster from one that is cut off. Only the operator can settle that, with
+ * --old-is-stopped, and even this option never overrides a node that answers as the lost
+ * cluster. */
 #include <stdlib.h>
 
 #include "base/error.h"
@@ -8,7 +36,8 @@
 
 enum usage { UNUSED, USES_OWN_NAMES, USES_OTHER_NAMES };
 
-/* Returns an enum usage, by the homes of `table`, or an error. */
+/* Lists the names in use at the cluster, and looks up their homes in `table`. Returns an enum
+ * usage, or a negative error. */
 static int read_usage(const struct driver *d, const struct fl_placed_cluster *cluster,
                       const struct fl_placement *table)
 {
@@ -40,6 +69,9 @@ static int fail_in_use(const struct driver *d, const struct fl_placed_cluster *c
         FL_STR_ARGS(cluster->name));
 }
 
+/* Before the first table, each cluster grants every name. If only one cluster has locks in use, it
+ * keeps all names at first, and an ordinary move takes them to their homes. If several have, each
+ * must use only its own names. */
 int fl_driver__find_first_home(const struct driver *d, const struct found *found, int *ret_home)
 {
     int busiest = -1, in_use = -1, misplaced = -1;
@@ -68,7 +100,7 @@ int fl_driver__find_first_home(const struct driver *d, const struct found *found
     return FL_OK;
 }
 
-/* --- Who is at the endpoints --- */
+/* --- Which cluster answers at the endpoints --- */
 
 bool fl_greetings_differ(const struct fl_greeting *greetings, size_t n,
                          struct fl_str ret_endpoints[2])
@@ -110,6 +142,7 @@ static int check_one_cluster(const struct driver *d, const struct fl_placed_clus
         FL_STR_ARGS(pair[0]), FL_STR_ARGS(pair[1]), FL_STR_ARGS(cluster->name));
 }
 
+/* Checks that the cluster which has answered may take this name in the table. */
 static int check_state(const struct driver *d, struct fl_placed_cluster cluster,
                        const struct cluster_state *state)
 {
@@ -203,7 +236,8 @@ static enum fl_finding find_lost(const struct driver *d, const struct fl_placed_
                                d->task->is_old_stopped);
 }
 
-/* Asks all nodes that greet with this ID: one that has not joined its cluster yet has no answer. */
+/* Reads the state of the cluster with this ID. It tries each node that has greeted us with the ID,
+ * because a node that has not joined its cluster yet cannot answer. */
 static int ask_greeted(const struct driver *d, struct fl_str name, uint64_t instance,
                        const struct fl_greeting *greetings, size_t n,
                        struct cluster_state *ret_state)
@@ -228,8 +262,8 @@ static bool is_first_of_its_cluster(const struct fl_greeting *greetings, size_t 
     return greetings[i].sighting.cluster_id != 0;
 }
 
-/* Whether another cluster at the endpoints of `lost` may have a place in a later table. Then the
- * table of this command is outdated, as that of a backup can be. */
+/* Whether another cluster at the endpoints of `lost` may already have a place in a later table.
+ * This command's table would then be outdated, as a table from a backup can be. */
 static bool may_be_successor(const struct driver *d, const struct fl_placed_cluster *lost,
                              const struct fl_greeting *greetings, size_t n, size_t i)
 {
@@ -239,7 +273,8 @@ static bool may_be_successor(const struct driver *d, const struct fl_placed_clus
 
     if (!is_first_of_its_cluster(greetings, i))
         return false;
-    if (ask_greeted(d, lost->name, instance, greetings, n, &state) < 0) /* as without a leader */
+    /* A cluster that cannot answer, for example because it has no leader, may be the successor. */
+    if (ask_greeted(d, lost->name, instance, greetings, n, &state) < 0)
         return !d->task->is_old_stopped;
     has_place = state.table != NULL && state.table->id == d->table->id &&
                 state.version > d->table->version && fl_placement_find(state.table, instance) >= 0;
@@ -283,7 +318,7 @@ struct protection_check {
     const struct fl_placement *from;
     const struct found *found;
     struct fl_str prefix;
-    unsigned old_home, new_home; /* in `from`, and in the wanted table */
+    unsigned old_home, new_home; /* indexes into `from` and into the wanted table */
     int result;
 };
 
@@ -297,7 +332,8 @@ static bool is_strict(const struct fl_protection *protection, struct fl_str pref
     return false;
 }
 
-/* A longer prefix can have a line of its own. */
+/* Whether names with this prefix move from the old home to the new home. The prefix may be longer
+ * than the one that is being checked, and have its own line in the table. */
 static bool is_moved(const struct protection_check *c, struct fl_str prefix)
 {
     return fl_str_has_prefix(prefix, c->prefix) &&
@@ -394,7 +430,9 @@ int fl_driver__check_protection(const struct driver *d, const struct fl_placemen
     return c.result;
 }
 
-/* NULL: nothing. Rules may differ between clusters, so only their absence counts. */
+/* Returns the protection that the heir lacks, or NULL. The model is a different cluster than the
+ * lost one, and may have different access rules. So the heir's rules count as lacking only if it
+ * has none at all. */
 static const char *lack_of_heir(const struct driver *d, unsigned index,
                                 const struct fl_protection *heir, const struct fl_protection *model)
 {

@@ -1,4 +1,5 @@
-/* What the files of the driver (driver.h) share. Functions that fail have written `why`. */
+/* What the files of the driver (driver.h) share. A function that fails has written the reason to
+ * `why`. */
 #ifndef FL_PLACEMENT_MOVES_INTERNAL_H
 #define FL_PLACEMENT_MOVES_INTERNAL_H
 
@@ -8,13 +9,15 @@ struct driver {
     const struct fl_placement_ops *ops;
     void *ctx;
     const struct fl_placement_task *task;
-    struct fl_str endpoints;           /* where the search for the table begins */
-    const struct fl_placement *wanted; /* NULL: nothing, or it is reached */
-    uint64_t base; /* `wanted` may change this version: nobody else has made a newer one */
-    struct fl_str coordinator_at; /* its endpoints, which answered */
-    struct fl_placement *table;   /* owned; the coordinator's; NULL: not made yet */
+    struct fl_str endpoints; /* where the search for the table begins */
+    /* The table that the operator wants. It is NULL if there is none, or if it has been reached. */
+    const struct fl_placement *wanted;
+    /* The version that `wanted` may change, as long as nobody else has created a newer one. */
+    uint64_t base;
+    struct fl_str coordinator_at; /* the endpoints at which the coordinator has answered */
+    struct fl_placement *table;   /* the coordinator's table, owned; NULL if there is none yet */
     struct fl_buf text;           /* of `table` */
-    uint32_t wait_ms;             /* what is left of the task's */
+    uint32_t wait_ms;             /* what is left of the task's time to wait */
     bool is_waiting;              /* the open move waits for a release */
     char *why;
 };
@@ -54,9 +57,9 @@ int fl_driver__propose(const struct driver *d, const struct fl_buf *text);
 /* To all clusters in `mask`, also after an error. FL_E_EXISTS: the coordinator was replaced. */
 int fl_driver__copy(const struct driver *d, uint32_t mask);
 
-/* --- guard.c: these only read --- */
+/* --- guard.c: checks that change nothing --- */
 
-/* Where the clusters of the wanted table really are. */
+/* The clusters that have answered at the endpoints of the wanted table. */
 struct found {
     struct fl_placed_cluster clusters[FL_PLACEMENT_CLUSTERS_MAX];
     uint64_t grants[FL_PLACEMENT_CLUSTERS_MAX];
@@ -66,24 +69,29 @@ struct found {
 /* Reads the cluster at endpoints that an operator typed, and checks that it may have this name. */
 int fl_driver__identify(const struct driver *d, const struct fl_placed_cluster *cluster,
                         struct cluster_state *ret_state);
-/* All clusters must answer, and be those that the tables say. */
+/* Finds the clusters of the wanted table. Each must answer, and must have the ID that the tables
+ * give it. */
 int fl_driver__find_clusters(const struct driver *d, struct found *found);
-/* For a first table: the cluster that keeps all names until they are moved; -1: no move is needed.
- */
+/* For a first table, finds the cluster that keeps all names until they are moved. *ret_home is -1
+ * if no move is needed. */
 int fl_driver__find_first_home(const struct driver *d, const struct found *found, int *ret_home);
-/* The names that move from their homes in `from` keep their access rules and strict prefixes. */
+/* Checks that the names that leave their homes in `from` keep their access rules and strict
+ * prefixes. */
 int fl_driver__check_protection(const struct driver *d, const struct fl_placement *from,
                                 const struct found *found);
-/* The same for `heir`, which takes the place `index` in the table. A lost cluster cannot be asked,
- * so `model`, a remaining one, stands for it. */
+/* Checks the access rules and strict prefixes of `heir`, which takes the place `index` in the
+ * table. The lost cluster cannot be asked for its own, so `heir` is compared with `model`, a
+ * remaining cluster. */
 int fl_driver__check_heir(const struct driver *d, unsigned index,
                           const struct fl_placed_cluster *heir,
                           const struct fl_placed_cluster *model);
-/* No endpoint of the cluster may answer as that cluster. */
+/* Fails if the lost cluster still answers at one of its endpoints, may still run there, or may
+ * already have a successor there. */
 int fl_driver__check_gone(const struct driver *d, const struct fl_placed_cluster *lost);
 
 /* --- replace.c --- */
 
+/* Gives the places of lost clusters to the `n` new `clusters`, which have the same names. */
 int fl_driver__replace(struct driver *d, const struct fl_placed_cluster *clusters, unsigned n);
 /* Whether the wanted table has the new endpoints of a restored coordinator. */
 bool fl_driver__wants_restored(const struct driver *d);

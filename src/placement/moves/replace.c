@@ -1,8 +1,33 @@
-/* New clusters take the places of lost ones.
+/* Gives the places of lost clusters to new ones, which is what `fencelock placement replace` does.
  *
- * If the coordinator is among them, its last versions may be unknown, or on their way to a cluster.
- * So all clusters first refuse versions below a new one (the seal), and the newest table that one
- * of them has becomes this new version. */
+ * Several clusters share the lock names by a placement table. One of them, the coordinator, creates
+ * each version of the table. When a cluster is lost, a new cluster, its heir, must take over its
+ * names. But the lost cluster can no longer hand them over. It may be only cut off, its holders may
+ * still be working, and nobody knows its last token. If it was the coordinator, nobody even knows
+ * the table's last version.
+ *
+ * The command therefore takes these steps, and can be repeated if it is interrupted:
+ *
+ * 1. It surveys the clusters, and refuses if a node of the lost cluster answers. An address that is
+ *    silent proves nothing, so the operator must then confirm that the cluster has stopped.
+ * 2. It waits for the longest known TTL, so that the old holders no longer trust their locks. Then
+ *    it surveys again, in case a supervisor has restarted the old nodes.
+ * 3. It chooses a floor for tokens from the clock, which rises faster than any cluster can grant.
+ *    The heir's tokens are therefore higher than the lost cluster's.
+ * 4. It writes a table with the heirs and that floor, and copies it to all clusters.
+ *
+ * If the coordinator is lost, the last step needs a seal. Suppose that `eu` was the coordinator.
+ * The cluster `asia` has version 7 of the table, `us` has version 8, and an interrupted command may
+ * still deliver version 9. The survey finds version 8. The command chooses a version that is at
+ * least a million higher, and seals each cluster, which from then on refuses all lower versions. It
+ * then reads the clusters again. If version 9 arrived before the seal, the command finds it now,
+ * and builds on it. If version 9 arrives later, it is refused. The new table goes to `us` and
+ * `asia` first, and to the new `eu` last.
+ *
+ * So the heir gets its names only after the old cluster and its holders have stopped, and it grants
+ * higher tokens. The seal ensures that no cluster acts on a version that the new table has
+ * overlooked. All this relies on the operator's confirmation being true: a cluster that is only cut
+ * off keeps granting. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -10,17 +35,19 @@
 #include "identity/token_line.h"
 #include "placement/moves/internal.h"
 
-/* More versions than a lost coordinator can have created since. */
+/* This is more versions than a lost coordinator can have created after the last one that we
+ * know. */
 #define VERSION_JUMP (UINT64_C(1) << 20)
 
 struct replacement {
-    const struct fl_placed_cluster *named; /* by the operator */
+    const struct fl_placed_cluster *named; /* the new clusters that the operator has named */
     unsigned n_named;
+    /* Whether the coordinator is among the clusters to replace. */
     bool has_coordinator;
-    /* Who answers now for each cluster of the table. */
+    /* For each cluster of the table, the cluster that answers in its place now. */
     struct fl_placed_cluster present[FL_PLACEMENT_CLUSTERS_MAX];
-    uint64_t token, version_min;   /* the highest that were read */
-    struct fl_old_locks old_locks; /* the same */
+    uint64_t token, version_min;   /* the highest values that any cluster has reported */
+    struct fl_old_locks old_locks; /* the longest TTLs that any cluster has reported */
     uint64_t coordinator_version;
     uint64_t floor;
 };
@@ -48,8 +75,9 @@ static void note_ttls(struct replacement *rep, const struct cluster_state *state
     known->session_ms = (uint32_t)max_of(known->session_ms, state->longest_session_ms);
 }
 
-/* The cluster had this place before. So it has come back, and its successor is probably not lost,
- * but only out of sight: a load balancer or a DNS name has gone back to the old nodes. */
+/* Refuses an heir that had a place in an earlier table. That old cluster has come back, and its
+ * successor is probably not lost, but only out of sight: a load balancer or a DNS name points at
+ * the old nodes again. */
 static int check_not_replaced(const struct driver *d, const struct fl_placed_cluster *successor,
                               const struct cluster_state *state)
 {
@@ -66,8 +94,9 @@ static int check_not_replaced(const struct driver *d, const struct fl_placed_clu
         FL_STR_ARGS(successor->endpoints));
 }
 
-/* Another cluster's backup has that one's access rules, and knows no TTL or lease of the lost one.
- * The backup's own table still names a cluster that was replaced since. */
+/* Refuses an heir that was restored from another cluster's backup. It would have that cluster's
+ * access rules, and know none of the lost cluster's TTLs and leases. If the backup's cluster has
+ * been replaced since, its name is looked up in the backup's own table. */
 static int check_origin(const struct driver *d, const struct fl_placed_cluster *heir,
                         const struct cluster_state *state)
 {
@@ -103,7 +132,9 @@ static int read_cluster(const struct driver *d, struct replacement *rep, unsigne
         present->endpoints = named->endpoints;
         present->url = named->url.len != 0 ? named->url : present->url;
     }
-    if (named != NULL || r == FL_E_WRONG_PEER) { /* lost too, and may be replaced later */
+    /* If a different cluster answers for one that the operator has not named, that one is lost too.
+     * A later command may replace it. */
+    if (named != NULL || r == FL_E_WRONG_PEER) {
         present->instance = 0;
         r = fl_driver__identify(d, present, ret_state);
         present->instance = ret_state->instance;
@@ -124,7 +155,9 @@ static int read_cluster(const struct driver *d, struct replacement *rep, unsigne
     return r;
 }
 
-/* A newer table can have other clusters and endpoints: then all are read again. */
+/* Reads the clusters that the replacement needs. If the coordinator is lost, any of them may have a
+ * newer table. That table can list other clusters and endpoints, so the reading then starts
+ * again. */
 static int read_clusters(struct driver *d, struct replacement *rep)
 {
     int result = FL_OK;
@@ -148,7 +181,8 @@ static int read_clusters(struct driver *d, struct replacement *rep)
     return result;
 }
 
-/* A file may enter restored clusters, but must change nothing else at the same time. */
+/* With `placement apply`, a file may enter restored clusters, but must change nothing else at the
+ * same time. */
 static int check_wanted(const struct driver *d)
 {
     if (d->wanted->n_clusters == d->table->n_clusters &&
@@ -192,7 +226,8 @@ static int survey(struct driver *d, struct replacement *rep)
     return r < 0 ? r : check_clusters(d, rep);
 }
 
-/* Call after the survey: the line must be that of a time when the lost clusters had stopped. */
+/* Call this after the survey. The floor comes from the clock, so it is above the lost clusters'
+ * tokens only if they have already stopped. */
 static int find_floor(const struct driver *d, struct replacement *rep)
 {
     return fl_token_floor(d->ops->wall_ms(d->ctx), max_of(rep->token, d->table->floor),
@@ -206,7 +241,9 @@ static bool is_heir(const struct driver *d, const struct replacement *rep, unsig
            rep->present[i].instance != d->table->clusters[i].instance;
 }
 
-/* The model is the coordinator, if that remains: no other cluster needs to answer then. */
+/* A lost cluster cannot report its access rules and strict prefixes, so the heir is compared with a
+ * remaining cluster. The coordinator is the first choice, because then no other cluster needs to
+ * answer. */
 static int check_protection(const struct driver *d, const struct replacement *rep, unsigned heir)
 {
     for (unsigned i = 0; i < d->table->n_clusters && !d->task->may_protection_differ; i++) {
@@ -220,7 +257,8 @@ static int check_protection(const struct driver *d, const struct replacement *re
     return FL_OK;
 }
 
-/* Surveys again afterwards: a supervisor may have restarted the old nodes. */
+/* Waits until the old holders no longer trust their locks. Then it surveys again, because a
+ * supervisor may have restarted the old nodes meanwhile. */
 static int outwait_holders(struct driver *d, struct replacement *rep)
 {
     int wait_ms =
@@ -233,7 +271,8 @@ static int outwait_holders(struct driver *d, struct replacement *rep)
     return survey(d, rep);
 }
 
-/* All refusals come before the wait. */
+/* Everything that can refuse the command is checked before the wait, so that the operator does not
+ * wait in vain. */
 static int prepare_heirs(struct driver *d, struct replacement *rep)
 {
     unsigned n_heirs = 0;
@@ -266,7 +305,7 @@ static const struct fl_placed_cluster *new_line(const struct driver *d,
                                                                : &d->table->clusters[i];
 }
 
-/* By an earlier run. */
+/* Whether an earlier run of the command has already written all of this into the table. */
 static bool is_entered(const struct driver *d, const struct replacement *rep)
 {
     for (unsigned i = 0; i < d->table->n_clusters; i++)
@@ -278,7 +317,8 @@ static bool is_entered(const struct driver *d, const struct replacement *rep)
                                       rep->version_min <= d->table->version));
 }
 
-/* Without an open move, which the operator must repeat. */
+/* Writes the text of the new table. It drops any unfinished move of names, which the operator must
+ * start again. */
 static void write_replaced(const struct driver *d, const struct replacement *rep, uint64_t version,
                            struct fl_buf *text)
 {
@@ -297,7 +337,9 @@ static bool has_instance(const uint64_t *instances, uint64_t instance)
     return false;
 }
 
-/* Afterwards the driver has the last table that any cluster got before its seal. */
+/* Makes all clusters refuse versions below `version`, and reads them again. Afterwards the driver
+ * has the newest table that any cluster received before its seal. Returns FL_E_STALE if that table
+ * has a cluster that was not sealed, or another command has set a higher seal. */
 static int seal(struct driver *d, struct replacement *rep, uint64_t version)
 {
     uint64_t sealed[FL_PLACEMENT_CLUSTERS_MAX] = {0};
@@ -319,8 +361,8 @@ static int seal(struct driver *d, struct replacement *rep, uint64_t version)
     return r;
 }
 
-/* The new coordinator gets the table last. So it grants nothing before all others know it, and no
- * later replacement can overlook it. */
+/* The new coordinator gets the table last. So it grants nothing before all remaining clusters know
+ * of it, and no later replacement can overlook it. */
 static int replace_with_seal(struct driver *d, struct replacement *rep)
 {
     uint64_t version =
@@ -360,8 +402,9 @@ static int enter(struct driver *d, struct replacement *rep)
                : r;
 }
 
-/* The other clusters get the table first: if the coordinator is lost next, only they know of the
- * new ones. Those that do not answer must not block the repair. */
+/* Copies the coordinator's table to all clusters. The remaining clusters get it before the heirs,
+ * because if the coordinator is lost next, only they can tell a later command of the heirs. A
+ * remaining cluster that does not answer must not block the repair. */
 static int spread(struct driver *d, const struct replacement *rep)
 {
     uint32_t named = 0;
@@ -428,7 +471,9 @@ int fl_driver__replace(struct driver *d, const struct fl_placed_cluster *cluster
     return r < 0 ? r : spread(d, &rep);
 }
 
-/* The file must ask for each replacement: by new endpoints, where a backup of this service runs. */
+/* Whether the file of `placement apply` asks to replace the coordinator. It must do so for each
+ * lost cluster explicitly, by giving new endpoints at which a restored backup of this service
+ * runs. */
 bool fl_driver__wants_restored(const struct driver *d)
 {
     bool is_wanted = d->wanted->id != 0;
