@@ -11,8 +11,12 @@ import unittest
 
 import grpc
 
-from rig import ROOT, TOOL, Bed, Certs, Redis, ask_http, metrics, shown_on_terminal, wait_for
+from rig import (ROOT, TOOL, Bed, Certs, Daemon, Redis, ask_http, environment, free_address, metrics, output,
+                 shown_on_terminal, tool, wait_for)
 from rig.calls import Stub
+from rig.redis_deployments import tls_options
+
+DAY_S = 86400
 
 
 class Case(unittest.TestCase):
@@ -109,6 +113,59 @@ class Verdicts(Case):
         self.assertIn(f'fencelock_revocation_list_expiry_timestamp_seconds{{of="ca"}} {until}', samples)
         self.assertIn('fencelock_revocation_list_expires_soon{of="ca"} 1', samples)
         self.assertIn('fencelock_certificate_expires_soon{of="node"} 0', samples)
+
+    def test_each_file_shows_the_first_of_its_expiries(self):
+        """The first one to expire is in the middle of its file, and each file has other dates."""
+        directory, now = self.directory(), int(time.time())
+        certs = Certs(str(directory), valid="300d")
+        certs.make("redis", hosts=["127.0.0.1"])
+        certs.make("node-1", hosts=["127.0.0.1"])
+        (directory / "index").touch()
+        (directory / "conf").write_text("[ca]\ndefault_ca = own\n[own]\ndatabase = index\ndefault_md = default\n")
+
+        def openssl(command):
+            return output("openssl", *command.split(), cwd=directory)
+
+        def certificate(name, days):
+            openssl(f"req -x509 -newkey ed25519 -nodes -keyout {name}.key -out {name}.crt -subj /CN={name} "
+                    f"-days {days}")
+            return certs.read(f"{name}.crt")
+
+        def listing(name, days):
+            end = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(now + days * DAY_S))
+            return openssl(f"ca -config conf -gencrl -cert {name}.crt -keyfile {name}.key -crl_nextupdate {end}")
+
+        chains, lists = {"node": 3, "redis": 4}, {"ca": 5, "client_ca": 6, "redis_ca": 7}
+        cas = {of: days + 3 for of, days in lists.items()}
+        last = certificate("last", 400)
+        for of, days in chains.items():
+            own = certs.read("redis.crt" if of == "redis" else "node-1.crt")
+            (directory / f"{of}.pem").write_text(own + certificate("first", days) + last)
+        for of, days in cas.items():
+            trusted = certs.read("ca.crt") + certificate("first", days) + last
+            revoked = listing("ca", 300) + listing("first", lists[of]) + listing("last", 400)
+            (directory / f"{of}.pem").write_text(trusted + revoked)
+        redis, peer = self.enterContext(Redis(**tls_options(certs))), free_address()
+        node = self.enterContext(Daemon(
+            "--node-id=1", "--dir=data", "--disk-reserve=4M", "--bootstrap", "--bootstrap-wait=0", f"--peer=1={peer}",
+            f"--peer-listen={peer}", "--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--tls-cert=node.pem",
+            "--tls-key=node-1.key", "--tls-ca=ca.pem", "--tls-client-ca=client_ca.pem", "--redis-ca=redis_ca.pem",
+            "--redis-cert=redis.pem", "--redis-key=redis.key", f"--redis={redis.client_address}",
+            cwd=directory)).await_ready()
+
+        context = ssl.create_default_context(cafile=certs.ca)
+        samples = metrics(node.http, tls=context)
+        for kind, expected in ("certificate", chains | cas), ("revocation_list", lists):
+            shown = {of: samples[f'fencelock_{kind}_expiry_timestamp_seconds{{of="{of}"}}'] for of in expected}
+            self.assertEqual({of: (until - now) // DAY_S for of, until in shown.items()}, expected, kind)
+
+        def expiries_in_status():
+            status = tool("status", env=environment(ENDPOINTS=node.grpc, CA=certs.ca), code=None).stdout
+            return re.findall(r'the (certificate|revocation list in) "(\w+)" of node 1 expires in (\d+) days', status)
+        told = {(kind, of): int(days) for kind, of, days in wait_for(expiries_in_status, "the status")}
+        for kind, expected in ("certificate", chains | cas), ("revocation list in", lists):
+            for of, days in expected.items():
+                self.assertIn(told.get((kind, of)), (days - 1, days), (kind, of))
 
     def test_the_unit_hides_nothing_that_the_daemon_needs(self):
         unit = pathlib.Path(ROOT, "packaging/systemd/fencelockd.service.in").read_text()

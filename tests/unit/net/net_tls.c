@@ -569,6 +569,34 @@ TEST(the_earliest_date_of_a_chain_counts)
     fl_tls_free(tls);
 }
 
+/* As while one CA replaces another. */
+TEST(the_earliest_date_of_several_cas_counts_in_any_order)
+{
+    static const char *const orders[] = {"1 2 3", "2 1 3", "3 2 1"};
+    char path[96], command[256], why[CERTIFICATE_ERROR_BYTES];
+    int64_t now_s = time(NULL);
+
+    for (int i = 1; i <= 3; i++) {
+        snprintf(path, sizeof path, "%s/%d", dir, i);
+        assert_int_equal(mkdir(path, 0700), 0);
+        assert_true(certificate_make_ca(path, strrchr(path, '/') + 1, now_s, now_s + i * 100, why));
+    }
+    snprintf(path, sizeof path, "%s/several.crt", dir);
+    for (size_t i = 0; i < sizeof orders / sizeof *orders; i++) {
+        struct fl_tls_state state;
+        struct fl_tls *tls;
+
+        snprintf(command, sizeof command, "cd %s && for i in %s; do cat $i/ca.crt; done > %s", dir,
+                 orders[i], path);
+        assert_int_equal(system(command), 0);
+        tls = load(dir, NULL, path);
+        fl_tls_state(tls, &state);
+        fl_tls_free(tls);
+        assert_int_equal(state.n_cas, 3);
+        assert_int_equal(state.ca_until_s, now_s + 100);
+    }
+}
+
 int main(void)
 {
     int failed;
