@@ -5,12 +5,16 @@
  *     ms        the boot clock stands still, at one millisecond for each byte
  *     kill      a forked child is killed at its sync
  *     hang      a forked child hangs at its sync
+ *     main      the event loop of the first thread renames this file to "stuck", and hangs while
+ *               that exists
+ *     gateway   the same for the event loop of the other thread
  */
 #include <errno.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -66,4 +70,31 @@ REPLACED int fdatasync(int file)
     if (getpid() != node && size_of("hang") >= 0)
         pause();
     return (int)syscall(SYS_fdatasync, file);
+}
+
+static void hang_if_told(void)
+{
+    char order[PATH_MAX], stuck[PATH_MAX];
+    int old_errno = errno;
+
+    snprintf(order, sizeof order, "%s/%s", getenv("ODD_HOST"),
+             syscall(SYS_gettid) == node ? "main" : "gateway");
+    snprintf(stuck, sizeof stuck, "%s/stuck", getenv("ODD_HOST"));
+    if (rename(order, stuck) == 0) {
+        while (size_of("stuck") >= 0)
+            usleep(1000);
+    }
+    errno = old_errno;
+}
+
+REPLACED int epoll_pwait(int poll, struct epoll_event *events, int n, int timeout_ms,
+                         const sigset_t *mask)
+{
+    hang_if_told();
+    return (int)syscall(SYS_epoll_pwait, poll, events, n, timeout_ms, mask, _NSIG / 8);
+}
+
+REPLACED int epoll_wait(int poll, struct epoll_event *events, int n, int timeout_ms)
+{
+    return epoll_pwait(poll, events, n, timeout_ms, NULL);
 }

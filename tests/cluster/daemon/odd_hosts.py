@@ -1,11 +1,13 @@
-"""A node on a host that has no IPv6, has run for months, or kills its child (odd_host.c)."""
+"""A node on a host that has no IPv6, has run for months, kills its child, or stalls a thread (odd_host.c)."""
 import json
 import os
 import pathlib
+import select
+import socket
 import tempfile
 import unittest
 
-from rig import BUILD, TOOL, Daemon, Process, call_http, free_address, tool, wait_for
+from rig import BUILD, PATIENCE, TOOL, Daemon, Process, ask_http, call_http, free_address, tool, wait_for
 
 DAY_MS = 86400000
 
@@ -13,13 +15,14 @@ DAY_MS = 86400000
 class OddHosts(unittest.TestCase):
     def setUp(self):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.env = os.environ | {"LD_PRELOAD": f"{BUILD}/tests/cluster/libodd_host.so"}
 
     def spawn(self, listen="127.0.0.1:0"):
         peer = free_address()
         return self.enterContext(Daemon(
             "--node-id=1", f"--dir={self.dir}/data", "--disk-reserve=4M", "--bootstrap", "--bootstrap-wait=0",
             f"--listen={listen}", f"--peer-listen={peer}", f"--peer=1={peer}", "--http-listen=127.0.0.1:0",
-            env=os.environ | {"ODD_HOST": self.dir, "LD_PRELOAD": f"{BUILD}/tests/cluster/libodd_host.so"}))
+            env=self.env | {"ODD_HOST": self.dir}))
 
     def start(self, *listen):
         node = self.spawn(*listen).await_ready()
@@ -68,6 +71,30 @@ class OddHosts(unittest.TestCase):
             wait_for(self.unfinished, "the snapshot")
         node.terminate()
         self.assertEqual((node.wait(60), self.unfinished()), (0, []))
+
+    def test_the_watchdog_is_not_notified_while_either_event_loop_hangs(self):
+        manager = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        manager.bind(f"{self.dir}/notify")
+        self.env |= {"NOTIFY_SOCKET": manager.getsockname(), "WATCHDOG_USEC": "20000"}
+        node = self.start()
+
+        def is_notified(within_s):
+            while select.select([manager], [], [], within_s)[0]:
+                if manager.recv(4096) == b"WATCHDOG=1":
+                    return True
+            return False
+
+        for loop in "gateway", "main":
+            self.assertTrue(is_notified(PATIENCE))
+            (self.dir / loop).touch()
+            wait_for((self.dir / "stuck").exists, f"the {loop} loop to hang")
+            for _ in range(3 if loop == "main" else 0):  # then the gateway has passed on what it had
+                ask_http(node.http, "/missing")
+            for _ in range(1000):  # more than the socket's queue holds
+                is_notified(0)
+            self.assertFalse(is_notified(0.3), f"the {loop} loop hangs")
+            (self.dir / "stuck").unlink()
+        self.assertTrue(is_notified(PATIENCE))
 
 
 if __name__ == "__main__":

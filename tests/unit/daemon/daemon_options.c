@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "daemon/notify.h"
 #include "daemon/options.h"
 
 #define NODE "node_id = 1\ndir = /data\npeers = 1=a:1,2=b:2\n"
@@ -202,6 +203,23 @@ TEST(a_comparison_reports_changes_and_needed_restarts)
                               "name-acquires: 0, 50\n");
     fl_options_deinit(&before);
     fl_options_deinit(&after);
+}
+
+TEST(the_watchdog_is_notified_twice_in_its_period_unless_it_is_for_another_process)
+{
+    char pid[16];
+
+    unsetenv("WATCHDOG_PID");
+    setenv("WATCHDOG_USEC", "30000000", 1);
+    assert_int_equal(fl_notify_watchdog_ms(), 15000);
+    for (int other = 0; other <= 1; other++) {
+        snprintf(pid, sizeof pid, "%d", (int)getpid() + other);
+        setenv("WATCHDOG_PID", pid, 1);
+        assert_int_equal(fl_notify_watchdog_ms(), other ? 0 : 15000);
+    }
+    unsetenv("WATCHDOG_PID");
+    unsetenv("WATCHDOG_USEC");
+    assert_int_equal(fl_notify_watchdog_ms(), 0);
 }
 
 int main(void)
