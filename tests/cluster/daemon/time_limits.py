@@ -11,12 +11,21 @@ import time
 import unittest
 
 from cluster.security.connection_limits import DATA, END_STREAM, PING, PREFACE, RESET, SETTINGS, frame, head
-from rig import BUILD, PATIENCE, Certs, Daemon, ask_http, free_address, wait_for
+from rig import BUILD, PATIENCE, Certs, Daemon, Redis, ask_http, free_address, wait_for
+from rig.processes import TICK
 
 TIMERS_S = 0.15  # an idle node runs its timers within this time
 HEALTH_WATCH = "/grpc.health.v1.Health/Watch"
 EMPTY_REQUEST = frame(DATA, bytes(5), END_STREAM, 1)
 NO_WINDOW = frame(SETTINGS, struct.pack(">HI", 4, 0))
+
+
+def seconds_to_probes(local=None, remote=None):
+    """The kernel's keepalive timers of the established connections with this local or remote address."""
+    column, port = (1, local.split(":")[1]) if local else (2, remote.split(":")[1])
+    rows = (line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:])
+    return [int(row[5][3:], 16) / TICK for row in rows
+            if row[column].endswith(f":{int(port):04X}") and row[3] == "01" and row[5].startswith("02:")]
 
 
 class Client:
@@ -50,7 +59,7 @@ class Client:
 class TimeLimits(unittest.TestCase):
     tls = None
 
-    def start(self, *options):
+    def start_with_real_clock(self, *options):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.peer, self.clock = free_address(), folder / "ms"
         self.node = self.enterContext(Daemon(
@@ -59,6 +68,9 @@ class TimeLimits(unittest.TestCase):
             *options, env=os.environ | {"ODD_HOST": folder, "LD_PRELOAD": f"{BUILD}/tests/cluster/libodd_host.so"}))
         self.node.await_ready()
         wait_for(lambda: self.ask("Acquire", name="first", lease_ms=600000).status == 200, "the first lock")
+
+    def start(self, *options):
+        self.start_with_real_clock(*options)
         self.clock.touch()
         self.node.stop()  # or its clock could pass ours meanwhile
         self.advance(int(time.clock_gettime(time.CLOCK_BOOTTIME) * 1000) + 1)
@@ -123,6 +135,37 @@ class TimeLimits(unittest.TestCase):
         self.assert_after(2000, lambda: (PING, 0, 0) in calling.frames())
         self.assert_after(1300, calling.is_closed)
         self.assertFalse(idle.is_closed())
+
+    def assert_probed_after(self, seconds, since, **address):
+        """The timer has started after `since`, so it has lost at most the time that has passed."""
+        wait_for(lambda: seconds_to_probes(**address), "a keepalive timer")
+        self.await_turns()  # the timer starts with the system's default, just before the node sets its own
+        left = min(wait_for(lambda: seconds_to_probes(**address), "a keepalive timer"))
+        self.assertLess(left, seconds + 0.1)
+        self.assertGreater(left, seconds - (time.monotonic() - since) - 0.1)
+
+    def test_tcp_probes_an_idle_client_after_15_s_with_http_and_60_s_with_grpc(self):
+        self.start()
+        for address, seconds in (self.node.http, 15), (self.node.grpc, 60):
+            with self.subTest(seconds):
+                since = time.monotonic()
+                self.client(address)
+                self.assert_probed_after(seconds, since, local=address)
+
+    def test_tcp_probes_a_gateway_after_1_s(self):
+        self.start()
+        since = time.monotonic()
+        gateway = self.enterContext(Daemon("--gateway", f"--peer=1={self.peer}", "--listen=127.0.0.1:0",
+                                           "--http-listen=127.0.0.1:0")).await_ready()
+        query = {"name": "L", "stale_ok": True}
+        wait_for(lambda: ask_http(gateway.http, "/v1/LockService/Describe", query).status == 200, "the link")
+        self.assert_probed_after(1, since, local=self.peer)
+
+    def test_tcp_probes_redis_after_5_s(self):
+        redis = self.enterContext(Redis())
+        since = time.monotonic()
+        self.start_with_real_clock(f"--redis={redis.address}")  # it may have to connect again
+        self.assert_probed_after(5, since, remote=redis.address)
 
     def test_a_deadline_in_each_unit_of_grpc(self):
         self.start()
