@@ -1,5 +1,6 @@
 """How a command of `fencelock run` ends: who gets which signal, what `--leftovers leave` leaves, and that no zombie
 stays behind. Each test's name is the promise."""
+import os
 import pathlib
 import signal
 import sys
@@ -7,6 +8,7 @@ import tempfile
 import unittest
 
 from rig import BUILD, PATIENCE, TOOL, environment, output, wait_for
+from rig.processes import stat_of
 from containment import Run, children
 from fakelock import FakeLock
 
@@ -21,6 +23,10 @@ GUARDED = ["sh", "-c", 'true & exec "$@"', "sh"]
 
 def state_of(pid):
     return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0]
+
+
+def parent_of(pid):
+    return int(stat_of(f"/proc/{pid}")[1])
 
 
 class Case(unittest.TestCase):
@@ -81,6 +87,13 @@ threading.Thread(target=subprocess.run, args=[["sh", "-c", "echo ready >&2; exec
         run = self.start_ready(sys.executable, "-c", program, options=LONG_GRACE)
         self.fake.lose("L", "ops", "stuck")
         self.assertEqual(run.tool.wait(PATIENCE), 76)
+
+    def test_the_command_is_in_the_callers_process_group_but_its_supervisor_and_guard_are_not(self):
+        run = self.start_ready("sh", "-c", "echo $$ ready >&2; exec sleep 600", prefix=GUARDED, start_new_session=True)
+        command = int(run.said().partition(" ready")[0].split()[-1])
+        supervisor = parent_of(command)
+        self.assertEqual([os.getpgid(pid) == run.tool.pid for pid in (command, supervisor, parent_of(supervisor))],
+                         [True, False, False])
 
     def test_sigterm_reaches_a_process_with_a_line_break_in_its_name(self):
         script = r"""trap : TERM; sh -c 'printf "a\nb" >/proc/$$/comm; echo ready >&2; kill -STOP $$'; true"""
