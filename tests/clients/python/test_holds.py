@@ -10,11 +10,13 @@ import sys
 import threading
 import unittest
 import warnings
+from concurrent import futures
 
 from case import Case
 from rig import PATIENCE, TOOL, output, wait_for
 
 import fencelock
+from fencelock._fence import holds_of
 
 
 def by_statement(lock):
@@ -355,6 +357,36 @@ class Threads(Strict):
                 database.execute("SELECT 1")
             self.node.lose(self.name)
             told.get(timeout=PATIENCE)
+
+    def test_a_commit_is_not_forgotten_when_another_thread_notes_its_own_transaction(self):
+        """The other thread's commit comes before each instruction of note() in turn."""
+        def trace(frame, event, _):
+            nonlocal n_instructions
+            frame.f_trace_opcodes = True
+            if event == "opcode":
+                if n_instructions == position:
+                    commits.append(other(hold.note, "committed"))
+                    futures.wait(commits, 0.1)  # note() may use a mutex
+                n_instructions += 1
+            return trace
+
+        other, tracer = self.thread(), sys.gettrace()
+        sys._getframe().f_trace_opcodes = True  # or Python 3.12 reports no instructions
+        for own in "not_committed", "unknown":
+            for position in itertools.count():
+                n_instructions, commits = 0, []
+                with self.client.lock(self.name) as lock:
+                    hold, = holds_of(lock)
+                    sys.settrace(trace)
+                    try:
+                        hold.note(own)
+                    finally:
+                        sys.settrace(tracer)
+                    if not commits:
+                        break
+                    commits[0].result(PATIENCE)
+                    self.assertEqual(hold.lost().commit, "committed", f"before instruction {position}")
+            self.assertGreater(position, 0)
 
     def test_a_slow_listener_does_not_mean_the_next_hold_of_its_thread(self):
         called, may_continue, answers = threading.Event(), threading.Event(), queue.Queue()
