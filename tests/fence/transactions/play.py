@@ -33,6 +33,7 @@ A player reads lines of fields with tabs between them, and answers each with one
                                       In the others, `pay` marks the invoice, and inserts a payment of 1
     kit                               answers the SHA-256 of the package's kit for the store
     habits KEY                        runs the checks that only this language needs
+    failed_rollback KEY               only mysql2: checks that a connection is closed after a failed rollback
 
 An outcome is "ok", "thrown", "lost", "lost after commit", "invalid FIELD", "fence REASON", or "error TEXT".
 """
@@ -103,6 +104,11 @@ class Habits:
 
     def test_the_habits_of_the_language(self):
         self.expect("ok", "habits", "a")
+
+
+class Mysql2:
+    def test_a_connection_that_cannot_roll_back_is_closed(self):
+        self.expect("ok", "failed_rollback", "a")
 
 
 class Examples:
@@ -291,7 +297,7 @@ def claim_plan(language):
 def plain_plan(language):
     for driver, names in plans.of(language).PLAIN:
         for name in names:
-            yield driver, name, [claim_cases.ClaimCases], []
+            yield driver, name, [claim_cases.ClaimCases] + [Mysql2] * (driver == "mysql2/connection"), []
 
 
 def suite_of(plan, language, stores, **shared):

@@ -6,6 +6,7 @@ const { inspect } = require("node:util");
 const mysql = require("mysql2");
 const pg = require("pg");
 const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, claim, fenced, isRetryable, kit } = require("fencelock");
+const checkFailedRollback = require("./failed_rollback");
 const connectFramework = require("./frameworks");
 const checkHabits = require("./habits");
 
@@ -121,6 +122,7 @@ const commands = {
     return new Function(...Object.keys(names), `return (async () => { ${code} })()`)(...Object.values(names));
   },
   kit: () => createHash("sha256").update(kit(store)).digest("hex"),
+  failed_rollback: (_, key) => checkFailedRollback(database, locks[key]),
   habits: (_, key) => checkHabits(driver, database, locks[key]),
 };
 
