@@ -219,7 +219,10 @@ TEST(both_ends_get_the_identity_of_the_peer)
         data[i] = (uint8_t)(i * i);
         sum = sum * 31 + data[i];
     }
-    assert_int_equal(fl_conn_write(rig.client.conn, data, sizeof data), FL_OK);
+    /* A gentle close sends for only one second, so leave it no more than the kernel takes. */
+    assert_int_equal(fl_conn_write(rig.client.conn, data, sizeof data - 100), FL_OK);
+    RUN_UNTIL(&rig, rig.server.received == sizeof data - 100 || rig.server.is_closed);
+    assert_int_equal(fl_conn_write(rig.client.conn, data + sizeof data - 100, 100), FL_OK);
     fl_conn_close_gently(rig.client.conn, "said all");
     RUN_UNTIL(&rig, rig.server.is_closed && rig.client.is_closed);
     assert_int_equal(rig.server.received, sizeof data);
