@@ -413,6 +413,35 @@ static int apply_all(struct collector *c)
     return r;
 }
 
+static void given_deinit(struct given *given)
+{
+    free(given->value.text);
+    free(given->value.place);
+    free(given->literal);
+}
+
+/* A backup is checked where it was taken: in the environment of a client, whose variables for Redis
+ * need not be valid for a node. */
+static void drop_variables_unused_by_check(struct collector *c)
+{
+    bool checks_backup = false;
+    size_t n_kept = 0;
+
+    for (size_t i = 0; i < c->n; i++)
+        checks_backup |= strcmp(c->all[i].value.row->name, "check-backup") == 0;
+    for (size_t i = 0; i < c->n; i++) {
+        const char *name = c->all[i].value.row->name;
+
+        if (checks_backup && c->all[i].source == ENVIRONMENT &&
+            (fl_str_has_prefix(fl_str_from(name), FL_STR("redis")) ||
+             strcmp(name, "cluster-id") == 0))
+            given_deinit(&c->all[i]);
+        else
+            c->all[n_kept++] = c->all[i];
+    }
+    c->n = n_kept;
+}
+
 int fl_options_read(struct fl_options *o, const struct fl_option_sources *sources, char *why)
 {
     struct collector c = {.options = o, .why = why};
@@ -431,13 +460,11 @@ int fl_options_read(struct fl_options *o, const struct fl_option_sources *source
         else
             r = collect_argument(&c, sources, &i);
     }
+    drop_variables_unused_by_check(&c);
     if (r == FL_OK)
         r = apply_all(&c);
-    for (size_t i = 0; i < c.n; i++) {
-        free(c.all[i].value.text);
-        free(c.all[i].value.place);
-        free(c.all[i].literal);
-    }
+    for (size_t i = 0; i < c.n; i++)
+        given_deinit(&c.all[i]);
     free(c.all);
     return r == FL_OK ? fl_options_check(o, why) : r;
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/backup_verdict.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/same_command.h"
@@ -107,7 +108,10 @@ int fl_recovery_check_backup(struct fl_restore restore)
     int r;
 
     restore.n_peers = 0; /* the old cluster may run */
-    if (read_source(&restore, &source, &fault) < 0)
+    r = read_source(&restore, &source, &fault);
+    if ((r == FL_E_CORRUPT || r == FL_E_MALFORMED) && !fl_restore_reads_directory(&restore))
+        printf(FL_BACKUP_DAMAGED_FORMAT, restore.backup);
+    if (r < 0)
         return fail(fault.text);
     r = fl_restore_floor(&restore, source.machine, source.made_at_ms, &floor, fault.text);
     if (r == FL_OK && fl_restore_reads_directory(&restore))

@@ -241,7 +241,9 @@ class LaterReleases(Case):
         state = read(backup)[136:136 + size]
         for changed, pattern in (state[:-1] + b"\xff", "no valid lock state"), (b"LSNP\xff" + state[5:], "later"):
             overwrite(backup, 132, struct.pack("<I", crc32c(struct.pack("<QI", 128, size) + changed, seed)) + changed)
-            self.assert_fails(run(DAEMON, "--check-backup", backup), pattern)
+            check = run(DAEMON, "--check-backup", backup)
+            self.assert_fails(check, pattern)
+            self.assertEqual(check.stdout, "" if pattern == "later" else f"{backup} is damaged\n")
             self.assert_fails(self.restore(), pattern)
 
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -33,11 +34,13 @@ struct writing {
     int file, error;                /* errno of a local failure */
     const char *path;               /* NULL: the standard output */
     const char *temporary_path;
-    uint32_t keep;                      /* 0: the file is no part of a series */
-    int check_code;                     /* of cli_backup_check() */
+    const char *unchecked_path; /* of a series: replaces `path` if the check gives no verdict */
+    uint32_t keep;              /* 0: the file is no part of a series */
+    enum cli_backup_verdict verdict;    /* only a series is checked */
     uint8_t head[CLI_BACKUP_HEAD_SIZE]; /* the first bytes, also if they could not be written */
     size_t head_len;
     bool is_stored, has_line;
+    bool is_trial;        /* the backup is only checked, and not stored */
     bool is_device_fault; /* deleting files would not help */
 };
 
@@ -80,14 +83,16 @@ static int store(struct writing *w)
         return fail_writeback(w);
     /* A backup of a series displaces an older one, and nobody else looks at it. After the sync, the
      * check reads it from the disk. */
-    w->check_code = w->keep != 0 ? cli_backup_check(w->temporary_path) : 0;
-    if (w->check_code != 0)
+    w->verdict = w->keep != 0 ? cli_backup_check(w->temporary_path) : CLI_BACKUP_VALID;
+    if (w->verdict == CLI_BACKUP_DAMAGED || w->is_trial)
         return -1;
+    if (w->verdict == CLI_BACKUP_UNCHECKED)
+        w->path = w->unchecked_path;
     /* A file with the final name is complete. */
     if (w->path != NULL && (rename(w->temporary_path, w->path) != 0 || !cli_sync_parent(w->path)))
         w->error = errno;
     w->is_stored = w->error == 0;
-    return w->is_stored ? 0 : -1;
+    return w->is_stored && w->verdict == CLI_BACKUP_VALID ? 0 : -1;
 }
 
 static void note_head(struct writing *w, const void *data, size_t len)
@@ -208,16 +213,19 @@ static int receive_backup(struct writing *w)
 
     if (w->has_line)
         fputs("\r\033[K", stderr);
+    if (w->is_stored && w->verdict == CLI_BACKUP_UNCHECKED)
+        return cli_error(
+            "the new backup could not be checked, and is kept as %s. Make sure that "
+            "fencelockd runs on this machine, and is not older than the cluster's nodes",
+            w->path);
     if (w->is_stored && r < 0)
         cli_error("warning: the backup is complete, but it could not be recorded in the cluster's "
                   "backup metric: %s",
                   error.message);
     if (w->is_stored)
         return print_done(w, w->path != NULL ? w->path : "-");
-    if (w->check_code != 0)
-        return cli_error("the new backup %s, and was deleted; older ones are kept",
-                         w->check_code < CLI_EXIT_NOT_EXECUTABLE ? "failed its check"
-                                                                 : "could not be checked");
+    if (w->verdict == CLI_BACKUP_DAMAGED)
+        return cli_error("the new backup failed its check, and was deleted; older ones are kept");
     if (lacks_room_in_series(w))
         return CLI_EXIT_FAILED; /* write_to_series() reports it */
     if (w->error != 0)
@@ -291,12 +299,41 @@ static int write_to_file(struct writing *w, const char *path)
     return code;
 }
 
+/* A full volume needs room before the new backup can be written and checked there. So a backup in
+ * memory shows first whether the check can read what the cluster writes today. */
+static bool passes_trial(const struct writing *failed)
+{
+    char path[32];
+    struct writing w = {.common = failed->common,
+                        .file = memfd_create("backup", 0), /* fencelockd inherits it */
+                        .temporary_path = path,
+                        .keep = failed->keep,
+                        .verdict = CLI_BACKUP_UNCHECKED,
+                        .is_trial = true};
+
+    if (w.file < 0)
+        return false;
+    snprintf(path, sizeof path, "/proc/self/fd/%d", w.file);
+    (void)!fl_backup(w.common->client, write_chunk, &w, &w.info, NULL); /* store() aborts it */
+    if (w.has_line)
+        fputs("\r\033[K", stderr);
+    close(w.file);
+    return w.verdict == CLI_BACKUP_VALID;
+}
+
 static bool make_room(const struct writing *w, const char *directory)
 {
     /* Some file systems take all bytes, and report the lack of space only at the sync. */
     uint64_t missing = w->done < w->info.size ? w->info.size - w->done : 1;
+    bool may_delete_checked;
 
-    return w->head_len == sizeof w->head && cli_series_make_room(directory, w->head, missing);
+    if (w->head_len != sizeof w->head)
+        return false;
+    may_delete_checked = passes_trial(w);
+    if (!may_delete_checked)
+        cli_error("the volume is full, and the new backup could not be checked: no checked backup "
+                  "is deleted for it");
+    return cli_series_make_room(directory, w->head, missing, may_delete_checked);
 }
 
 /* Each further attempt follows the deletion of a file, so they come to an end. */
@@ -306,6 +343,8 @@ static int write_with_room(const struct writing *settings, const char *directory
         struct writing w = *settings;
         int code = write_to_file(&w, path);
 
+        if (w.is_stored && cli_series_prune(directory, w.path, w.keep) != 0)
+            return CLI_EXIT_FAILED;
         if (!lacks_room_in_series(&w))
             return code;
         if (!make_room(&w, directory)) {
@@ -322,12 +361,14 @@ static int write_to_series(struct writing *w, const char *directory)
 {
     int lock = cli_series_lock(directory);
     char *path = cli_series_next(directory, fl_wall_ms());
-    int code = write_with_room(w, directory, path);
+    char *unchecked_path = cli_series_unchecked_path(path);
+    int code;
 
-    if (code == 0)
-        code = cli_series_prune(directory, path, w->keep);
+    w->unchecked_path = unchecked_path;
+    code = write_with_room(w, directory, path);
     if (lock >= 0)
         close(lock);
+    free(unchecked_path);
     free(path);
     return code;
 }
@@ -369,7 +410,9 @@ const struct cli_command cli_backup = {
             "  --keep N                   write the backup to DIRECTORY/fencelock-TIME.flb,\n"
             "                             check it, and keep only the newest N backups of\n"
             "                             this cluster. If the volume is full, delete older\n"
-            "                             backups early to make room\n" CLI_COMMON_HELP "\n"
+            "                             backups early to make room. A backup that cannot be\n"
+            "                             checked is kept as fencelock-TIME.unchecked.flb,\n"
+            "                             and the command fails\n" CLI_COMMON_HELP "\n"
             "Examples:\n"
             "  fencelock backup /backup/fencelock-$(date +%F).flb\n"
             "  fencelock backup /backup --keep 28\n",

@@ -14,32 +14,42 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/backup_verdict.h"
 #include "cli/cli.h"
 #include "cli/cluster/daemon.h"
 #include "identity/token_line.h"
 
-#define NAME_FORMAT  "fencelock-%Y%m%dT%H%M%SZ.flb"
-#define TWO_DIGITS   "[0-9][0-9]"
-#define SIX_DIGITS   TWO_DIGITS TWO_DIGITS TWO_DIGITS
-#define NAME_PATTERN "fencelock-" TWO_DIGITS SIX_DIGITS "T" SIX_DIGITS "Z.flb"
+#define SUFFIX           ".flb"
+#define UNCHECKED_SUFFIX ".unchecked" SUFFIX
+#define NAME_FORMAT      "fencelock-%Y%m%dT%H%M%SZ" SUFFIX
+#define TWO_DIGITS       "[0-9][0-9]"
+#define SIX_DIGITS       TWO_DIGITS TWO_DIGITS TWO_DIGITS
+#define STEM_PATTERN     "fencelock-" TWO_DIGITS SIX_DIGITS "T" SIX_DIGITS "Z"
 
 #define MAGIC "FLBACKUP"
 
 /* Where the header names the cluster (docs/internals/storage-format.md). */
 enum { HEAD_SIZE = CLI_BACKUP_HEAD_SIZE, AT_NAME = 16, NAME_SIZE = 16, AT_ID = 104, ID_SIZE = 8 };
 
-int cli_backup_check(const char *path)
+enum cli_backup_verdict cli_backup_check(const char *path)
 {
-    struct fl_buf output = FL_BUF_INIT;
+    struct fl_buf output = FL_BUF_INIT, damaged = FL_BUF_INIT;
     char floor[24];
+    bool is_damaged;
     int code;
 
     /* A backup is intact even if its tokens are ahead of the clock. */
     snprintf(floor, sizeof floor, "%" PRIu64, FL_TOKEN_FLOOR_MAX);
-    code = cli_daemon_run((const char *[]){"--check-backup", path, "--min-token", floor, NULL},
-                          NULL, &output);
+    code = cli_daemon_run_without_settings(
+        (const char *[]){"--check-backup", path, "--min-token", floor, NULL}, &output);
+    fl_buf_printf(&damaged, FL_BACKUP_DAMAGED_FORMAT, path);
+    is_damaged =
+        code == EXIT_FAILURE && fl_str_has_prefix(fl_buf_str(&output), fl_buf_str(&damaged));
     fl_buf_deinit(&output);
-    return code;
+    fl_buf_deinit(&damaged);
+    if (code == 0)
+        return CLI_BACKUP_VALID;
+    return is_damaged ? CLI_BACKUP_DAMAGED : CLI_BACKUP_UNCHECKED;
 }
 
 static char *path_in(const char *directory, const char *name)
@@ -63,25 +73,44 @@ int cli_series_lock(const char *directory)
 char *cli_series_next(const char *directory, uint64_t wall_ms)
 {
     for (time_t time = (time_t)(wall_ms / 1000);; time++) {
-        char name[64], *path;
+        char name[64], *path, *unchecked;
         struct tm utc;
+        bool is_free;
 
         (void)strftime(name, sizeof name, NAME_FORMAT, gmtime_r(&time, &utc));
         path = path_in(directory, name);
-        if (access(path, F_OK) != 0)
+        unchecked = cli_series_unchecked_path(path);
+        is_free = access(path, F_OK) != 0 && access(unchecked, F_OK) != 0;
+        free(unchecked);
+        if (is_free)
             return path;
         free(path);
     }
 }
 
+char *cli_series_unchecked_path(const char *path)
+{
+    struct fl_buf unchecked = FL_BUF_INIT;
+
+    fl_buf_printf(&unchecked, "%.*s" UNCHECKED_SUFFIX, (int)(strlen(path) - strlen(SUFFIX)), path);
+    fl_buf_put_u8(&unchecked, 0);
+    return (char *)unchecked.data;
+}
+
+static bool is_unchecked(const char *name)
+{
+    return fnmatch(STEM_PATTERN UNCHECKED_SUFFIX, name, 0) == 0;
+}
+
 static int is_finished(const struct dirent *entry)
 {
-    return fnmatch(NAME_PATTERN, entry->d_name, 0) == 0;
+    return fnmatch(STEM_PATTERN SUFFIX, entry->d_name, 0) == 0 || is_unchecked(entry->d_name);
 }
 
 static int is_in_series(const struct dirent *entry)
 {
-    return is_finished(entry) || fnmatch(NAME_PATTERN CLI_BACKUP_UNFINISHED, entry->d_name, 0) == 0;
+    return is_finished(entry) ||
+           fnmatch(STEM_PATTERN SUFFIX CLI_BACKUP_UNFINISHED, entry->d_name, 0) == 0;
 }
 
 static int newest_first(const struct dirent **a, const struct dirent **b)
@@ -199,7 +228,8 @@ char *cli_series_newest(const char *directory, const char *cluster_id)
 int cli_series_prune(const char *directory, const char *path, uint32_t keep)
 {
     struct dirent **entries = NULL;
-    uint32_t kept = 1, n_foreign = 0;
+    bool is_new_checked = !is_unchecked(strrchr(path, '/') + 1);
+    uint32_t n_backups = 1, n_checked = 1, n_foreign = 0;
     uint8_t head[HEAD_SIZE];
     int n, code = 0;
 
@@ -212,10 +242,18 @@ int cli_series_prune(const char *directory, const char *path, uint32_t keep)
         char *other = path_in(directory, entries[i]->d_name);
         int order = strcmp(other, path);
         bool is_foreign = is_of_other_cluster(other, head);
-        bool is_surplus =
-            !is_foreign && (is_finished(entries[i]) ? order != 0 && ++kept > keep : order < 0);
+        bool is_surplus = false;
 
-        n_foreign += is_foreign;
+        if (is_foreign) {
+            n_foreign++;
+        } else if (!is_finished(entries[i])) {
+            is_surplus = order < 0;
+        } else if (order != 0 && is_unchecked(entries[i]->d_name)) {
+            is_surplus = ++n_backups > keep;
+        } else if (order != 0) {
+            n_backups++;
+            is_surplus = is_new_checked && ++n_checked > keep;
+        }
         if (is_surplus && unlink(other) != 0 && errno != ENOENT)
             code = cli_error("cannot delete the old backup %s: %s", other, strerror(errno));
         free(other);
@@ -228,11 +266,20 @@ int cli_series_prune(const char *directory, const char *path, uint32_t keep)
     return code;
 }
 
+enum worth { UNFINISHED_OR_DAMAGED, UNCHECKED, CHECKED };
+
+static enum worth worth_by_name(const struct dirent *entry)
+{
+    if (!is_finished(entry))
+        return UNFINISHED_OR_DAMAGED;
+    return is_unchecked(entry->d_name) ? UNCHECKED : CHECKED;
+}
+
 /* A file that may be deleted to make room. */
 struct expendable {
     char *path;
     uint64_t bytes;
-    bool is_useless; /* unfinished or damaged */
+    enum worth worth;
 };
 
 /* With the unused end of its last block. */
@@ -255,16 +302,19 @@ static int find_expendable(const char *directory, struct dirent **entries, int n
         char *path = path_in(directory, entries[i]->d_name);
         struct stat status;
         bool is_ours = !is_of_other_cluster(path, head) && lstat(path, &status) == 0;
-        bool is_useless = !is_finished(entries[i]), is_expendable = is_ours;
+        enum worth worth = worth_by_name(entries[i]);
+        bool is_expendable = is_ours;
 
-        if (is_ours && !is_useless && !has_good_one) {
-            int code = cli_backup_check(path);
+        if (is_ours && is_finished(entries[i]) && !has_good_one) {
+            enum cli_backup_verdict verdict = cli_backup_check(path);
 
-            has_good_one = code == 0;
-            is_expendable = is_useless = code == EXIT_FAILURE;
+            has_good_one = verdict == CLI_BACKUP_VALID;
+            if (verdict == CLI_BACKUP_DAMAGED)
+                worth = UNFINISHED_OR_DAMAGED;
+            is_expendable = !has_good_one && worth != CHECKED;
         }
         if (is_expendable)
-            out[found++] = (struct expendable){path, bytes_of(&status), is_useless};
+            out[found++] = (struct expendable){path, bytes_of(&status), worth};
         else
             free(path);
     }
@@ -277,16 +327,17 @@ static int find_expendable(const char *directory, struct dirent **entries, int n
     return kept;
 }
 
-/* Useless ones first, then the oldest. */
+/* The least worth first, then the oldest. */
 static int by_worth(const void *a, const void *b)
 {
     const struct expendable *first = a, *second = b;
-    int order = second->is_useless - first->is_useless;
+    int order = (int)first->worth - (int)second->worth;
 
     return order != 0 ? order : strcmp(first->path, second->path);
 }
 
-bool cli_series_make_room(const char *directory, const uint8_t head[HEAD_SIZE], uint64_t bytes)
+bool cli_series_make_room(const char *directory, const uint8_t head[HEAD_SIZE], uint64_t bytes,
+                          bool may_delete_checked)
 {
     struct dirent **entries = NULL;
     int n = scandir(directory, &entries, is_in_series, newest_first);
@@ -296,9 +347,11 @@ bool cli_series_make_room(const char *directory, const uint8_t head[HEAD_SIZE], 
 
     qsort(files, (size_t)n_files, sizeof *files, by_worth);
     for (int i = 0; i < n_files; i++)
-        possible += files[i].bytes;
+        possible += files[i].worth != CHECKED || may_delete_checked ? files[i].bytes : 0;
     for (int i = 0; i < n_files; i++) {
-        if (possible >= bytes && freed < bytes && unlink(files[i].path) == 0) {
+        bool may_delete = files[i].worth != CHECKED || may_delete_checked;
+
+        if (may_delete && possible >= bytes && freed < bytes && unlink(files[i].path) == 0) {
             cli_error("warning: the volume is full: deleted %s to make room", files[i].path);
             freed += files[i].bytes;
         }

@@ -21,7 +21,8 @@ static size_t count_arguments(const char *const *list)
     return n;
 }
 
-pid_t cli_daemon_start(const char *const *first, const char *const *rest, int output)
+static pid_t start_daemon(const char *const *first, const char *const *rest, int output,
+                          char **environment)
 {
     size_t n_first = count_arguments(first), n_rest = count_arguments(rest);
     char program[PATH_MAX], **argv = fl_xcalloc(n_first + n_rest + 2, sizeof *argv);
@@ -36,7 +37,7 @@ pid_t cli_daemon_start(const char *const *first, const char *const *rest, int ou
     if (child == 0) {
         prctl(PR_SET_PDEATHSIG, SIGTERM);
         dup2(output, STDOUT_FILENO);
-        execvp(program, argv);
+        execvpe(program, argv, environment);
     }
     if (child <= 0)
         cli_error("cannot run fencelockd: %s", strerror(errno));
@@ -44,6 +45,11 @@ pid_t cli_daemon_start(const char *const *first, const char *const *rest, int ou
         _exit(CLI_EXIT_NO_COMMAND);
     free(argv);
     return child;
+}
+
+pid_t cli_daemon_start(const char *const *first, const char *const *rest, int output)
+{
+    return start_daemon(first, rest, output, environ);
 }
 
 static void read_all(int from, struct fl_buf *output)
@@ -55,7 +61,8 @@ static void read_all(int from, struct fl_buf *output)
     fl_buf_put_u8(output, 0);
 }
 
-int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_buf *output)
+static int run_daemon(const char *const *first, const char *const *rest, struct fl_buf *output,
+                      char **environment)
 {
     int ends[2] = {-1, STDOUT_FILENO}, status;
     pid_t child;
@@ -64,7 +71,7 @@ int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_
         cli_error("cannot run fencelockd: %s", strerror(errno));
         return CLI_EXIT_NOT_EXECUTABLE;
     }
-    child = cli_daemon_start(first, rest, ends[1]);
+    child = start_daemon(first, rest, ends[1], environment);
     if (output != NULL) {
         close(ends[1]);
         read_all(ends[0], output);
@@ -76,4 +83,23 @@ int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_
         cli_error("fencelockd was ended by signal %d%s", WTERMSIG(status),
                   WTERMSIG(status) == SIGKILL ? ", perhaps for lack of memory" : "");
     return WIFSIGNALED(status) ? CLI_EXIT_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_buf *output)
+{
+    return run_daemon(first, rest, output, environ);
+}
+
+int cli_daemon_run_without_settings(const char *const *arguments, struct fl_buf *output)
+{
+    size_t n = count_arguments((const char *const *)environ), n_kept = 0;
+    char **environment = fl_xcalloc(n + 1, sizeof *environment);
+    int code;
+
+    for (size_t i = 0; i < n; i++)
+        if (!fl_str_has_prefix(fl_str_from(environ[i]), FL_STR("FENCELOCK_")))
+            environment[n_kept++] = environ[i];
+    code = run_daemon(arguments, NULL, output, environment);
+    free(environment);
+    return code;
 }

@@ -15,5 +15,7 @@ pid_t cli_daemon_start(const char *const *first, const char *const *rest, int ou
  * prints it. Returns its exit code as a shell does: from CLI_EXIT_NOT_EXECUTABLE on, it did not run
  * to its end. After a failure, the standard error says why. */
 int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_buf *output);
+/* The same without the FENCELOCK_ variables, which fencelockd would read as its own options. */
+int cli_daemon_run_without_settings(const char *const *arguments, struct fl_buf *output);
 
 #endif

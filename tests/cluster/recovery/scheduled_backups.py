@@ -20,6 +20,14 @@ def service(name):
     return unit["Service"]
 
 
+def tool_with_daemon(bed, script):
+    """A copy of the CLI that runs this script as its fencelockd."""
+    daemon = pathlib.Path(bed.dir, "fencelockd")
+    daemon.write_text(script)
+    daemon.chmod(0o755)
+    return shutil.copy(TOOL, bed.dir)
+
+
 class Series(unittest.TestCase):
     def setUp(self):
         self.bed = self.enterContext(Bed(nodes=1, http=True))
@@ -81,22 +89,41 @@ class Series(unittest.TestCase):
 
     def test_a_backup_that_fails_its_check_displaces_none_and_does_not_count(self):
         old = self.create("fencelock-20200101T000000Z.flb")
-        tool, daemon = shutil.copy(TOOL, self.bed.dir), pathlib.Path(self.bed.dir, "fencelockd")
-        daemon.write_text(f'#!/bin/sh\ntruncate -s -1 "$2"\nexec {DAEMON} "$@"\n')
-        daemon.chmod(0o755)
+        tool = tool_with_daemon(self.bed, f'#!/bin/sh\ntruncate -s -1 "$2"\nexec {DAEMON} "$@"\n')
         self.assertRegex(self.back_up(1, tool, code=70).stderr, r"(?s)(offset|truncated).*failed its check")
         self.assertEqual(set(os.listdir(self.directory)), old)
         self.bed.tool("run", "later", "--", "true")
         wait_for(lambda: metrics(self.bed.http[1])["fencelock_grants_total"], "newer metrics")
         self.assertEqual(self.last_backup(), 0)
 
-    def test_a_check_that_does_not_run_to_its_end_does_not_blame_the_backup(self):
-        tool, daemon = shutil.copy(TOOL, self.bed.dir), pathlib.Path(self.bed.dir, "fencelockd")
-        for script, cause in ("#!/no/such/shell\n", "cannot run fencelockd"), ("#!/bin/sh\nkill -9 $$\n", "signal 9"):
-            daemon.write_text(script)
-            daemon.chmod(0o755)
-            self.assertRegex(self.back_up(1, tool, code=70).stderr, f"(?s){cause}.*could not be checked")
-            self.assertEqual(os.listdir(self.directory), [])
+    def test_a_backup_that_could_not_be_checked_is_kept_and_displaces_no_checked_one(self):
+        old = self.create("fencelock-20200101T000000Z.flb", "fencelock-20200102T000000Z.flb")
+        for script, cause in (("#!/no/such/shell\n", "cannot run fencelockd"), ("#!/bin/sh\nkill -9 $$\n", "signal 9"),
+                              (f"#!/bin/sh\nexec {DAEMON} --unknown\n", "unknown option"),
+                              (f'#!/bin/sh\nexec {DAEMON} "$1" "$2.missing"\n', "cannot open")):
+            said = self.back_up(1, tool_with_daemon(self.bed, script), code=70).stderr
+            [new] = set(os.listdir(self.directory)) - old
+            self.assertRegex(said, f"(?s){cause}.*could not be checked, and is kept as .*{new}")
+            self.assertEqual(set(os.listdir(self.directory)), old | {new})
+            run(DAEMON, "--check-backup", self.directory / new)
+        self.bed.tool("run", "later", "--", "true")
+        wait_for(lambda: metrics(self.bed.http[1])["fencelock_grants_total"], "newer metrics")
+        self.assertEqual(self.last_backup(), 0)
+
+    def test_unchecked_backups_do_not_count_in_later_runs_and_go_in_their_turn(self):
+        self.create("fencelock-20200101T000000Z.flb", "fencelock-20200103T000000Z.unchecked.flb")
+        kept = self.create("fencelock-20200102T000000Z.flb", "fencelock-20200104T000000Z.unchecked.flb")
+        self.back_up(keep=2)
+        self.assertEqual(set(sorted(os.listdir(self.directory))[:-1]), kept)
+        self.back_up(keep=2)
+        self.assertEqual(set(os.listdir(self.directory)) & kept, set())
+
+    def test_the_variables_of_a_client_do_not_affect_the_check(self):
+        client = self.bed.environment() | {"FENCELOCK_REDIS_PASSWORD": "", "FENCELOCK_REDIS": "gateway",
+                                           "FENCELOCK_REDIS_CA": "", "FENCELOCK_CLUSTER_ID": ""}
+        run(TOOL, "backup", self.directory, "--keep", "1", env=client | {"FENCELOCK_MIN_TOKEN": "none"})
+        [new] = self.directory.iterdir()
+        self.assertIn("is valid", run(DAEMON, "--check-backup", new, env=client).stdout)
 
     def test_a_missing_directory_is_named(self):
         self.directory.rmdir()
@@ -118,10 +145,10 @@ class FullVolume(unittest.TestCase):
         (bed or self.bed).tool("backup", str(path))
         return path
 
-    def back_up(self, limit):
+    def back_up(self, limit, program=TOOL):
         """Onto a volume with the old backups. Returns what it has said, its exit code, and the days that are left."""
         script = f"""mount -t tmpfs -o {limit} none volume; cp old/* volume
-                     {TOOL} backup volume --keep 9 >&2 && echo 0 || echo $?; ls volume"""
+                     {program} backup volume --keep 9 >&2 && echo 0 || echo $?; ls volume"""
         done = run("unshare", "--mount", "sh", "-ec", script, cwd=self.bed.dir, env=self.bed.environment())
         code, *names = done.stdout.split()
         return done.stderr, int(code), [int(name[17]) if name.startswith("fencelock-2020") else "new" for name in names]
@@ -153,6 +180,20 @@ class FullVolume(unittest.TestCase):
         for path in good:
             path.unlink()
         self.assertEqual(self.back_up("nr_blocks=1")[1:], (70, [3]))
+
+    def test_a_backup_that_cannot_be_checked_now_is_not_taken_for_a_damaged_one(self):
+        *_, newest = map(self.old_backup, (1, 2, 3))
+        tool = tool_with_daemon(self.bed, f'#!/bin/sh\ncase $2 in *20200103*) exit 1; esac\nexec {DAEMON} "$@"\n')
+        self.assertEqual(self.back_up("nr_blocks=3", tool)[1:], (0, [2, 3, "new"]))
+        newest.rename(newest.with_suffix(".unchecked.flb"))
+        self.assertEqual(self.back_up("nr_blocks=3", tool)[1:], (0, [1, 2, "new"]))
+
+    def test_a_backup_that_could_not_be_checked_displaces_only_unchecked_ones(self):
+        first, *_ = map(self.old_backup, (1, 2, 3))
+        tool = tool_with_daemon(self.bed, f'#!/bin/sh\ncase $2 in *fencelock-2020*) exec {DAEMON} "$@"; esac\nexit 1\n')
+        self.assertEqual(self.back_up("nr_blocks=3", tool)[1:], (70, [1, 2, 3]))
+        first.rename(first.with_suffix(".unchecked.flb"))
+        self.assertEqual(self.back_up("nr_blocks=3", tool)[1:], (70, [2, 3, "new"]))
 
     def test_nothing_is_deleted_for_a_backup_that_would_not_fit(self):
         for day in 1, 2, 3:
