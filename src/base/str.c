@@ -186,6 +186,13 @@ const char *fl_str_escape(struct fl_str s, char *out, size_t size)
     return out;
 }
 
+const char *fl_str_as_utf8(const char *text, char *out, size_t size)
+{
+    struct fl_str s = fl_str_from(text);
+
+    return fl_str_is_utf8(s) ? text : fl_str_escape(s, out, size);
+}
+
 bool fl_str_to_number(struct fl_str digits, uint64_t max, uint64_t *ret_number)
 {
     uint64_t number = 0;

@@ -47,6 +47,11 @@ bool fl_str_has_control(struct fl_str s);
  * appends "..." when `size` (at least 8) is too small. Returns `out`. */
 const char *fl_str_escape(struct fl_str s, char *out, size_t size);
 
+/* For protobuf and JSON, which refuse anything else: `text` if it is UTF-8, otherwise `out` with
+ * its escaped form. A message may have been cut within a character, or quote a path or another
+ * program. */
+const char *fl_str_as_utf8(const char *text, char *out, size_t size);
+
 /* Parses a number up to `max` that consists of decimal digits only. */
 bool fl_str_to_number(struct fl_str digits, uint64_t max, uint64_t *ret_number);
 

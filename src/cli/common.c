@@ -479,9 +479,11 @@ int cli_request_error_with_verdict(const struct cli_common *common,
     struct fl_error_info shown = *error;
 
     if (common->json) {
+        char escaped[2 * sizeof error->message];
+        const char *message = fl_str_as_utf8(error->message, escaped, sizeof escaped);
         json_t *document =
             json_pack("{s:{s:s, s:s, s:s, s:s, s:i}}", "error", "code", fl_strerror(error->code),
-                      "reason", error->reason, "field", error->field, "message", error->message,
+                      "reason", error->reason, "field", error->field, "message", message,
                       "retry_after_ms", (int)error->retry_after_ms);
 
         if (error->holder.token != 0 || error->holder.fast_token.value != 0)

@@ -66,14 +66,16 @@ static void on_timer(struct fl_timer *timer, uint64_t at_ms)
 
 static void notify_lost(struct fl_fast_link *link, const struct fl_fast_effect *effect)
 {
-    const struct fl_push push = {.type = FL_PUSH_LOST,
-                                 .tier = FL_TIER_FAST,
-                                 .notice = {.session = effect->session,
-                                            .request_id = effect->request_id,
-                                            .name = fl_str_from(effect->name),
-                                            .token = effect->number,
-                                            .cause = FL_CAUSE_FORGOTTEN,
-                                            .reason = fl_str_from(effect->text)}};
+    char reason[512]; /* it may quote an error of Redis */
+    const struct fl_push push = {
+        .type = FL_PUSH_LOST,
+        .tier = FL_TIER_FAST,
+        .notice = {.session = effect->session,
+                   .request_id = effect->request_id,
+                   .name = fl_str_from(effect->name),
+                   .token = effect->number,
+                   .cause = FL_CAUSE_FORGOTTEN,
+                   .reason = fl_str_from(fl_str_as_utf8(effect->text, reason, sizeof reason))}};
 
     fl_gateway__streams_push(link->gateway, &push);
 }

@@ -2,6 +2,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/assert.h"
 #include "base/error.h"
@@ -9,6 +10,8 @@
 
 /* The default retry delay. */
 #define RETRY_AFTER_MS 1000
+/* A message shows at least this much of a long name. */
+#define NAME_SHOWN_BYTES_MIN 64
 
 const struct fl_reason_row fl_reasons[FL_REASON_COUNT] = {
 #define X(name, code, sentence) {#name, FL_RPC_##code, sentence},
@@ -29,6 +32,16 @@ void fl_outcome_set(struct fl_outcome *outcome, enum fl_reason reason)
         outcome->status.retry_after_ms = RETRY_AFTER_MS;
 }
 
+/* On a stream, an error is a protobuf message, and invalid UTF-8 in it would end the stream. */
+static void keep_text_utf8(struct fl_outcome *outcome)
+{
+    char shown[sizeof outcome->text];
+
+    if (fl_str_as_utf8(outcome->text, shown, sizeof shown) == shown)
+        strcpy(outcome->text, shown);
+    outcome->status.message = outcome->text;
+}
+
 void fl_outcome_set_text(struct fl_outcome *outcome, enum fl_reason reason, const char *format, ...)
 {
     va_list args;
@@ -37,7 +50,7 @@ void fl_outcome_set_text(struct fl_outcome *outcome, enum fl_reason reason, cons
     va_start(args, format);
     vsnprintf(outcome->text, sizeof outcome->text, format, args);
     va_end(args);
-    outcome->status.message = outcome->text;
+    keep_text_utf8(outcome);
 }
 
 void fl_outcome_set_denied(struct fl_outcome *outcome, struct fl_str identity, enum fl_right right,
@@ -46,13 +59,12 @@ void fl_outcome_set_denied(struct fl_outcome *outcome, struct fl_str identity, e
     fl_outcome_set(outcome,
                    identity.len != 0 ? FL_REASON_PERMISSION_DENIED : FL_REASON_CREDENTIAL_MISSING);
     fl_missing_rule(identity, right, name, outcome->text);
-    outcome->status.message = outcome->text;
+    keep_text_utf8(outcome);
 }
 
 static void set_field(struct fl_outcome *outcome, struct fl_str field)
 {
-    snprintf(outcome->field, sizeof outcome->field, "%.*s", FL_STR_ARGS(field));
-    outcome->status.field = outcome->field;
+    outcome->status.field = fl_str_escape(field, outcome->field, sizeof outcome->field);
 }
 
 void fl_outcome_set_fault(struct fl_outcome *outcome, const char *field, const char *why)
@@ -214,10 +226,15 @@ static void explain_refusal(struct fl_outcome *outcome, const struct fl_reply *r
         outcome->status.retry_after_ms = reply->refusal.retry_ms;
 }
 
-/* The name of a set that is the cause of the refusal. */
+/* The name of a set that is the cause of the refusal. A long name is shortened, so that the
+ * explanation still fits. */
 static void add_busy_name(struct fl_outcome *outcome, struct fl_str details)
 {
     const Fencelock__V1__AcquireResponse *response;
+    size_t taken = strlen(outcome->status.message) + strlen(": ");
+    char name[sizeof outcome->text];
+    size_t room =
+        taken + NAME_SHOWN_BYTES_MIN < sizeof name ? sizeof name - taken : NAME_SHOWN_BYTES_MIN;
     struct fl_arena arena;
     const char *field;
 
@@ -225,7 +242,8 @@ static void add_busy_name(struct fl_outcome *outcome, struct fl_str details)
     response = (const void *)fl_wire_unpack(&arena, &fencelock__v1__acquire_response__descriptor,
                                             details.data, details.len, &field);
     if (response != NULL && response->busy_name[0] != '\0')
-        fl_outcome_set_text(outcome, outcome->reason, "%s: %s", response->busy_name,
+        fl_outcome_set_text(outcome, outcome->reason, "%s: %s",
+                            fl_str_escape(fl_str_from(response->busy_name), name, room),
                             fl_arena_text(&arena, fl_str_from(outcome->status.message)));
     fl_arena_deinit(&arena);
 }

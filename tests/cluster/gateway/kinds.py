@@ -1,5 +1,6 @@
 """Sets, leases, values and slots over plain gRPC, crossed with rules, quotas, rates, restarts and restores."""
 import contextlib
+import json
 import pathlib
 import signal
 import unittest
@@ -10,8 +11,10 @@ import grpc
 from cluster.recovery.backup import Restored, backup
 from rig import Bed, wait_for
 from rig.calls import error_of
+from rig.streams import Stream
 
 HOUR = 3600000
+LONG_NAMES = ["x" * n + "\u8a9e" * 170 for n in range(3)]  # a cut at any byte splits a character of two of them
 
 
 def locks(*names):
@@ -125,6 +128,24 @@ class Kinds(unittest.TestCase):
             self.assertEqual(error_of(lambda: lease(stub, "d", client="second"))[1], "OVER_QUOTA")
             stub.EndSession(session_id=first.lease_id)
             self.assertTrue(waiting.result().granted and lease(stub, "d").granted)
+
+    def test_a_refusal_with_a_long_name_explains_itself_and_leaves_the_stream_open(self):
+        with node("--client-holds", "3") as (bed, stub):
+            stream = Stream(bed, 1)
+            self.addCleanup(stream.leave)
+            for number, name in enumerate(LONG_NAMES, 1):
+                stream.say(acquire={"request_id": number, "locks": locks("a", "b", "c", name)})
+                self.assertIn("option client-holds", stream.hear("error").message)
+                stub.Acquire(name=name, mode="COUNTED", limit=2, lease_ms=HOUR, client=f"pool-{number}")
+                stream.say(acquire={"request_id": 10 + number, "locks": locks("a", name)})
+                self.assertRegex(stream.hear("error").message, f"^{name[:100]}.*: the name is in use.* or later\\)$")
+
+    def test_json_output_has_an_error_whose_long_name_was_cut(self):
+        with node() as (bed, stub):
+            for name in LONG_NAMES:
+                stub.Acquire(name=name, mode="COUNTED", limit=2, lease_ms=HOUR)
+                done = bed.tool("acquire", name, "--hold-session", f"{bed.dir}/hold", "--json", check=False)
+                self.assertIn("add --limit 2", json.loads(done.stdout)["error"]["message"])
 
     def test_the_newest_request_takes_the_place_of_the_older_one_in_each_quota(self):
         with node("--name-waits", "1", "--client-waits", "1", "--client-holds", "1", "--prefix-waits", "a=1",

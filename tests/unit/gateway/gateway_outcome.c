@@ -53,6 +53,18 @@ static void assert_fault(const struct reading *r, const char *field)
     assert_non_null(strstr(r->outcome.status.message, field));
 }
 
+TEST(the_text_of_an_error_is_always_utf8)
+{
+    struct fl_outcome outcome;
+
+    for (int width = 0; width <= (int)sizeof outcome.text; width++) {
+        fl_outcome_set_text(&outcome, FL_REASON_BAD_ARGUMENT, "%*s\xf0\x9f\x94\x92", width, "");
+        assert_true(fl_str_is_utf8(fl_str_from(outcome.status.message)));
+    }
+    fl_outcome_set_text(&outcome, FL_REASON_FAST_TIER_FAILED, "Redis: %s", "caf\xe9");
+    assert_string_equal(outcome.status.message, "Redis: caf\\xe9");
+}
+
 static Fencelock__V1__AcquireRequest good_acquire(void)
 {
     Fencelock__V1__AcquireRequest q = FENCELOCK__V1__ACQUIRE_REQUEST__INIT;
