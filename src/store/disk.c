@@ -186,13 +186,12 @@ static int real_list(struct fl_disk *disk, const char *path,
     return fl_error_from_errno(errnum);
 }
 
-static int real_lock(struct fl_disk *disk, const char *path)
+static int open_and_lock(const char *path, int mode, short type)
 {
-    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    struct flock whole = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    int fd = open(path, mode | O_CLOEXEC, 0600);
+    struct flock whole = {.l_type = type, .l_whence = SEEK_SET};
     int r;
 
-    (void)disk;
     if (fd < 0)
         return fl_error_from_errno(errno);
     /* Not flock(), which a forked child inherits: a child that writes a snapshot would lock out a
@@ -202,6 +201,12 @@ static int real_lock(struct fl_disk *disk, const char *path)
     r = errno == EACCES || errno == EAGAIN ? FL_E_BUSY : fl_error_from_errno(errno);
     close(fd);
     return r;
+}
+
+static int real_lock(struct fl_disk *disk, const char *path)
+{
+    (void)disk;
+    return open_and_lock(path, O_RDWR | O_CREAT, F_WRLCK);
 }
 
 __attribute__((noreturn)) static void real_fail(struct fl_disk *disk, const char *why)
@@ -239,6 +244,11 @@ struct fl_disk *fl_disk_real(void)
     };
 
     return &disk;
+}
+
+int fl_disk_lock_shared(const char *path)
+{
+    return open_and_lock(path, O_RDONLY, F_RDLCK);
 }
 
 int fl_disk_read_all(struct fl_disk *disk, int file, void *data, size_t size, uint64_t offset)

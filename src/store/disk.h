@@ -62,6 +62,9 @@ struct fl_disk {
 
 /* The real disk. Stateless: can be used from any thread. */
 struct fl_disk *fl_disk_real(void);
+/* Like lock() of the real disk, but needs no write access, and does not lock out other readers.
+ * FL_E_NOT_FOUND: the file does not exist. */
+int fl_disk_lock_shared(const char *path);
 
 /* Repeats until all bytes are processed. FL_E_CORRUPT: read past the end of the file. */
 int fl_disk_read_all(struct fl_disk *disk, int file, void *data, size_t size, uint64_t offset);

@@ -26,10 +26,26 @@ static int skip_rename(struct fl_disk *view, const char *from, const char *to)
     return FL_OK;
 }
 
-static int skip_unlink(struct fl_disk *view, const char *path)
+static int skip_path_change(struct fl_disk *view, const char *path)
 {
     (void)view, (void)path;
     return FL_OK;
+}
+
+/* A file system that is read-only may refuse even a sync. */
+static int skip_sync(struct fl_disk *view, int file)
+{
+    (void)view, (void)file;
+    return FL_OK;
+}
+
+/* A copy of a directory may lack the lock file. No node runs there, because it would create one. */
+static int lock_for_reading(struct fl_disk *view, const char *path)
+{
+    int file = fl_disk_lock_shared(path);
+
+    (void)view;
+    return file == FL_E_NOT_FOUND ? fl_disk_view_open_bytes("", 0) : file;
 }
 
 void fl_disk_view_init(struct fl_disk *view)
@@ -40,7 +56,9 @@ void fl_disk_view_init(struct fl_disk *view)
     view->allocate = view->truncate = skip_resize;
     view->copies_on_write = NULL;
     view->rename = skip_rename;
-    view->unlink = skip_unlink;
+    view->unlink = view->make_directory = view->sync_directory = skip_path_change;
+    view->sync = skip_sync;
+    view->lock = lock_for_reading;
 }
 
 int fl_disk_view_open(struct fl_disk *view, const char *path, unsigned flags)

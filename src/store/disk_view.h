@@ -1,5 +1,5 @@
 /* A disk that reads real files and drops all writes. Through it, the store recovers a directory
- * without changing it. */
+ * without changing it, and without the right to change it. */
 #ifndef FL_STORE_DISK_VIEW_H
 #define FL_STORE_DISK_VIEW_H
 

@@ -62,6 +62,7 @@ static int open_store(struct fl_old_directory *old, struct fl_store_fault *fault
 
     fl_disk_view_init(&old->view);
     old->view.open = view_open;
+    old->view.lock = fl_disk_real()->lock; /* only one conversion may mark the directory */
     r = fl_store_open(&config, &old->found, &old->store, fault);
     if (r == FL_E_BUSY)
         return fl_store__refuse(fault, r, "%s is in use by another process: stop all nodes first",

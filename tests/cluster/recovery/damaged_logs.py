@@ -7,7 +7,7 @@ import struct
 import unittest
 from pathlib import Path
 
-from rig import DAEMON, ROOT, Bed, run, wait_for
+from rig import DAEMON, ROOT, TOOL, Bed, run, wait_for
 
 SECTOR, BLOCK = 512, 4096
 NAMES = [f"job/{k:02}/".ljust(400, "x") for k in range(30)]
@@ -116,6 +116,21 @@ class DamagedLogs(unittest.TestCase):
             bed.start(2)
             bed.start(3)
             follow(bed, 1, add_others)
+
+    def test_a_survivor_on_a_read_only_file_system_is_checked_and_restored(self):
+        if run("unshare", "--map-root-user", "--mount", "true", code=None).returncode != 0:
+            self.skipTest("mounts are forbidden here")
+        bed, token = self.crashed_cluster(1)
+        source = data(bed, 1).rename(data(bed, 1).with_suffix(".lost"))
+        read_only = ["unshare", "--map-root-user", "--mount", "sh", "-ec",
+                     'mount --bind "$0" "$0"; mount -o remount,bind,ro "$0"; exec "$@"', source]
+        self.assertIn("is valid", run(*read_only, DAEMON, "--check-backup", source).stdout)
+        (source / "lock").unlink()  # as in some copies
+        run(*read_only, TOOL, "restore", source, "--node-id", "1", "--dir", data(bed, 1), *bed.cluster_options(),
+            "--old-ttl", "0", "--leases-ended")
+        bed.start(1)
+        self.assert_works(bed, NAMES, token)
+        self.assertIn("is in use", run(DAEMON, "--check-backup", data(bed, 1), code=1).stderr)
 
     def test_unfinished_writes_on_all_nodes_need_no_operator(self):
         bed, token = self.crashed_cluster(3)

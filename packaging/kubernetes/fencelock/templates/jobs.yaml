@@ -145,8 +145,7 @@ spec:
           args: {{- include "fencelock.options" $ | trim | nindent 12 }}
           {{- include "fencelock.container" $kind | nindent 10 }}
             {{- if $restores }}
-            {{- /* The copy of a node's directory must be locked, which needs write access. */}}
-            - {name: backups, mountPath: /backups, readOnly: {{ $restore.file | default ".flb" | hasSuffix ".flb" }}}
+            - {name: backups, mountPath: /backups, readOnly: true}
             - {name: data, mountPath: /var/lib/fencelock}
             {{- end }}
           env:
