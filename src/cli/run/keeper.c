@@ -20,6 +20,7 @@
 #define NEWER         "# a newer request needs this file\n"
 #define ARRIVED       "# requested at "
 #define ALSO          "# also \""
+#define ORIGIN        "# inode "
 #define CLUSTER       "# cluster "
 #define ORIGIN_BYTES  320
 #define ARRIVAL_BYTES 48
@@ -119,8 +120,17 @@ static bool format_origin(int file, char out[ORIGIN_BYTES])
 
     if (fstat(file, &status) < 0 || gethostname(host, sizeof host - 1) < 0)
         return false;
-    snprintf(out, ORIGIN_BYTES, "# inode %ju on %s\n", (uintmax_t)status.st_ino, host);
+    snprintf(out, ORIGIN_BYTES, ORIGIN "%ju on %s\n", (uintmax_t)status.st_ino, host);
     return true;
+}
+
+static void read_origin(const char *line, int file, struct keeper_record *record)
+{
+    struct stat status;
+    uintmax_t inode;
+
+    if (sscanf(line, ORIGIN "%ju on %255[^\r\n]", &inode, record->host) >= 1)
+        record->is_copy = fstat(file, &status) == 0 && status.st_ino != inode;
 }
 
 uint64_t keeper_now_ns(void)
@@ -150,8 +160,11 @@ static void read_arrival(const char *line, struct keeper_record *record)
 
 bool keeper_write(int file, const struct keeper_record *record, const struct lock_request *request)
 {
+    char origin[ORIGIN_BYTES];
+
     return ftruncate(file, 0) == 0 && append_lines(file, print_kept, record) &&
-           append_names(file, request);
+           append_names(file, request) && format_origin(file, origin) &&
+           dprintf(file, "%s", origin) > 0;
 }
 
 bool keeper_write_lease(int file, const struct keeper_record *record,
@@ -235,6 +248,7 @@ bool keeper_read(int file, struct keeper_record *ret_record)
         ret_record->newer_requests += strncmp(line, NEWER, strlen(NEWER)) == 0 &&
                                       strncmp(next, ARRIVED, strlen(ARRIVED)) != 0;
         read_arrival(line, ret_record);
+        read_origin(line, file, ret_record);
         if (strncmp(line, CONFIRMATION, strlen(CONFIRMATION)) == 0)
             ret_record->is_released = true;
         if (strncmp(line, "FENCELOCK_NAME=", 15) == 0)

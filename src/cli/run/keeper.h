@@ -1,5 +1,6 @@
 /* The file of `fencelock acquire --hold-session FILE`, for scripts, `fencelock release` and
- * systemd's EnvironmentFile. It is enough to release the lock from any host.
+ * systemd's EnvironmentFile. It is enough to release the lock from any host, unless the lock is
+ * in Redis: only the keeper can release that.
  *
  * The keeper process holds a write lock on the file (OFD: it belongs to the open file, and testing
  * it needs no PID), and ends when the file is removed.
@@ -26,7 +27,9 @@ struct keeper_record {
     uint64_t last_arrival_ns;      /* of the newest-only requests for this file; 0: none */
     bool is_released;              /* by the keeper, on such a request */
     bool has_text, mentions_lease; /* also set for a file that records no lock */
-    bool is_original;              /* of a lease: not a copy of the file that got its ID */
+    bool is_original;              /* the file that `acquire` wrote, seen from the same host */
+    bool is_copy;                  /* another inode. Neither is set if we cannot tell */
+    char host[256];                /* where `acquire` ran; empty: an older release did not say */
 };
 
 /* Of a set, or the only one. */

@@ -92,12 +92,23 @@ static int release_fast(struct cli_common *common, const char *path, int file,
 {
     bool is_kept = !keeper_lock(file);
 
+    if (!is_kept && record->is_copy)
+        return cli_error(
+            "%s was not released: a fast lock can be released only with its original "
+            "file, and %s is a copy. Run \"fencelock release\" with the original file on %s",
+            record->name, path, record->host);
     keeper_delete(path, file);
-    if (!is_kept)
+    if (is_kept)
+        return report_keeper_end(common, file, record);
+    if (record->is_original)
         return cli_error("the background process that renews %s was killed: the lock cannot be "
                          "released, but expires after its TTL",
                          record->name);
-    return report_keeper_end(common, file, record);
+    return cli_error(
+        "%s may still be held: no background process was found for %s. If that file was a "
+        "copy, release the fast lock with the original file, where \"fencelock acquire\" ran. "
+        "Otherwise the lock is free after at most its TTL",
+        record->name, path);
 }
 
 /* The keeper of a lost set holds the other names until its own file is deleted, not a copy. */
@@ -209,6 +220,9 @@ const struct cli_command cli_release = {
             "deletes FILE. This works from any host or container, even if the background\n"
             "process that renews the lock was killed. If \"fencelock acquire\" is still waiting\n"
             "for the lock, it stops waiting.\n"
+            "\n"
+            "A fast lock in Redis is an exception: only its background process can release\n"
+            "it, so you need the original FILE, not a copy.\n"
             "\n"
             "If the cluster is unreachable, FILE is kept so that you can try again.\n"
             "\n"

@@ -1,9 +1,13 @@
 """The files of `fencelock acquire`: the one that records its lock, and those with its secrets.
 Each test's name is the promise."""
 import errno
+import fcntl
+import json
 import os
 import pathlib
+import shutil
 import signal
+import socket
 import stat
 import subprocess
 import tempfile
@@ -99,6 +103,43 @@ class HoldFile(WithFolder):
             self.file.unlink()
         os.kill(keeper, signal.SIGCONT)
         wait_for(lambda: not self.described("holders"), "the release, long before the TTL")
+
+
+class FastLock(WithFolder):
+    def setUp(self):
+        super().setUp()
+        self.env = environment(REDIS=self.enterContext(Redis()).address)
+        done = tool("acquire", "L", "--tier", "fast", "--ttl", "1h", "--hold-session", self.file, "--json",
+                    env=self.env)
+        self.keeper = json.loads(done.stdout)["keeper"]
+
+    def release(self, file, code):
+        return tool("release", file, env=self.env, code=code).stderr
+
+    def try_lock(self, code):
+        tool("run", "L", "--tier", "fast", "--", "true", env=self.env, code=code)
+
+    def test_a_copy_is_refused_and_the_original_releases_the_lock(self):
+        copy = pathlib.Path(shutil.copy(self.file, self.dir / "copy"))
+        self.assertRegex(self.release(copy, 70), f"not released.* is a copy.* on {socket.gethostname()}")
+        self.assertTrue(copy.exists())
+        self.try_lock(75)
+        self.release(self.file, 0)
+        self.try_lock(0)
+
+    def test_no_expiry_is_promised_for_a_file_of_unknown_origin(self):
+        copy, inode = self.dir / "copy", f"# inode {self.file.stat().st_ino} on {socket.gethostname()}\n"
+        for origin in "", "# inode {} on another-host\n":  # of release 0.8.0; the same number by chance
+            copy.touch()
+            copy.write_text(self.file.read_text().replace(inode, origin.format(copy.stat().st_ino)))
+            self.assertIn("may still be held", self.release(copy, 70))
+
+    def test_a_killed_keeper_is_named(self):
+        os.kill(self.keeper, signal.SIGKILL)
+        with open(self.file, "a") as file:
+            fcntl.lockf(file, fcntl.LOCK_EX)  # waits for the end of the keeper
+        self.assertIn("was killed", self.release(self.file, 70))
+        self.assertFalse(self.file.exists())
 
 
 class Secrets(WithFolder):
