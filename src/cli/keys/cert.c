@@ -154,6 +154,19 @@ static int change_ca(struct cert_request *request)
     return 0;
 }
 
+/* A script that renews every DIR/NAME.crt also meets the old CAs, and must continue. */
+static int skip_old_ca(const struct cert_request *request)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/%s.crt", request->dir, request->certificate.name);
+    if (request->common->json)
+        cli_print_json(json_pack("{s:s, s:b}", "cert", path, "skipped", 1));
+    else
+        printf("Skipped %s: it is an old CA, which needs no renewal\n", path);
+    return 0;
+}
+
 static int cert(struct cli_common *common, int argc, char **argv)
 {
     struct cert_request request = {.common = common, .dir = "certs"};
@@ -175,6 +188,8 @@ static int cert(struct cli_common *common, int argc, char **argv)
     if (request.drops_old_cas)
         return cli_usage_error(common,
                                "--drop-old works only with the CA: fencelock cert ca --drop-old");
+    if (c->is_renewal && certificate_is_old_ca(request.dir, c->name))
+        return skip_old_ca(&request);
     if (!is_name(c->name))
         return cli_usage_error(
             common,

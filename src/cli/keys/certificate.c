@@ -190,13 +190,17 @@ static bool keep_old_ca(const char *dir, const char *cas, char *error)
     return is_kept && sync_directory(dir, error);
 }
 
-static int is_of_old_ca(const struct dirent *entry)
+static bool names_old_ca(const char *name, const char *suffix)
 {
     int len = 0;
 
-    (void)sscanf(entry->d_name, CERTIFICATE_OLD_CA "%*[0-9]%n", &len);
-    return len != 0 &&
-           (strcmp(entry->d_name + len, ".key") == 0 || strcmp(entry->d_name + len, ".crt") == 0);
+    (void)sscanf(name, CERTIFICATE_OLD_CA "%*[0-9]%n", &len);
+    return len != 0 && strcmp(name + len, suffix) == 0;
+}
+
+static int is_of_old_ca(const struct dirent *entry)
+{
+    return names_old_ca(entry->d_name, ".key") || names_old_ca(entry->d_name, ".crt");
 }
 
 static bool remove_old_cas(const char *dir, char *error)
@@ -383,6 +387,13 @@ bool certificate_renew_ca(const char *dir, const char *name, int64_t from_s, int
     EVP_PKEY_free(key);
     free(old);
     return is_made;
+}
+
+bool certificate_is_old_ca(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+
+    return names_old_ca(name, "") && access(path_of(dir, name, ".crt", path), F_OK) == 0;
 }
 
 /* Copies the revocation lists that `ca` has signed, and a zero byte. */

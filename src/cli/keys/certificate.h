@@ -28,6 +28,8 @@ bool certificate_has_ca(const char *dir);
  * The files of the last one are copied to CERTIFICATE_OLD_CA. */
 bool certificate_renew_ca(const char *dir, const char *name, int64_t from_s, int64_t until_s,
                           char *error);
+/* Whether DIR/NAME.crt is such a copy. */
+bool certificate_is_old_ca(const char *dir, const char *name);
 /* Keeps only the CA that signs, and deletes the others' keys. */
 bool certificate_drop_old_cas(const char *dir, char *error);
 /* The CA in the same directory signs the certificate. */

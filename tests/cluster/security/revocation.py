@@ -61,6 +61,18 @@ class Chains(Programs):
         self.assertEqual({path.suffix for path in self.dir.glob("ca_retired_*")}, {".cnf"})
         self.call(TOOL, "cert", "first", "--renew", "--dir=.")
 
+    def test_a_script_that_renews_all_certificates_skips_the_old_cas(self):
+        self.call(TOOL, "cert", "worker")
+        for _ in range(2):
+            self.call(TOOL, "cert", "ca", "--renew")
+        old = {path: path.read_text() for path in self.dir.glob("certs/ca*")}
+        for name in "ca_retired_1", "ca_retired_2", "worker":
+            self.call(TOOL, "cert", name, "--renew")
+        self.assertIn('"skipped":true', self.call(TOOL, "cert", "ca_retired_1", "--renew", "--json").stdout)
+        self.call(TOOL, "cert", "ca_retired_1", code=64)
+        self.call(TOOL, "cert", "ca_retired_3", "--renew", code=64)
+        self.assertEqual({path: path.read_text() for path in self.dir.glob("certs/ca*")}, old)
+
     def test_a_revoked_certificate_is_not_renewed(self):
         for name in "stolen", "sound":
             self.call(TOOL, "cert", name, "--dir=.")
