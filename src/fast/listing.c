@@ -1,10 +1,18 @@
 /* A page of locks: SCAN finds the names, and a look at each finds its holder. One script cannot do
- * both, because it must declare its keys. */
+ * both, because it must declare its keys.
+ *
+ * SCAN's COUNT limits the keys that Redis examines, not those that match. If Redis also has an
+ * application's keys, a small COUNT gives many empty pages. So each page begins with a large COUNT.
+ * If that finds too many locks, the scan is repeated with a smaller one: the surplus cannot just be
+ * dropped, because a cursor cannot point into the middle of a result. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/alloc.h"
 #include "fast/internal.h"
+
+/* Redis examines this many keys in about a millisecond, in which it serves nobody else. */
+#define SCAN_KEYS_MAX 1000u
 
 struct listed_lock {
     char name[FL_FAST_NAME_MAX + 1], client[FL_FAST_CLIENT_MAX + 1];
@@ -16,6 +24,7 @@ struct listing {
     struct fl_fast_hold *request; /* the caller's */
     struct fl_fast_page page;
     struct listed_lock *locks; /* owned; page.n are filled */
+    uint32_t scan_count;       /* of the current scan */
     size_t n_steps;            /* that have not ended */
     bool has_failed;
 };
@@ -90,6 +99,7 @@ static int start_step(struct listing *listing, struct fl_str name,
     step->hold = *listing->request;
     step->hold.name = step->name;
     step->hold.handler = &handler;
+    step->hold.scan.count = listing->scan_count;
     listing->n_steps++;
     r = start(&listing->fast->tier, &step->hold, fl_loop_now_ms(listing->fast->loop));
     if (r < 0) {
@@ -99,12 +109,20 @@ static int start_step(struct listing *listing, struct fl_str name,
     return r;
 }
 
-static void on_keys(struct fl_fast_hold *hold, const struct fl_fast_page *keys)
+/* Aims a quarter below the page size, so that one repetition is usually enough. */
+static int scan_fewer_keys(struct listing *listing, size_t n_found)
 {
-    struct listing *listing = listing_of(hold);
+    uint32_t page_size = listing->request->scan.count;
+    uint64_t count = (uint64_t)listing->scan_count * page_size * 3 / (4 * n_found);
+
+    listing->scan_count = count > page_size ? (uint32_t)count : page_size;
+    return start_step(listing, fl_str_from(listing->request->name), fl_tier_scan);
+}
+
+static int look_at_locks(struct listing *listing, const struct fl_fast_page *keys)
+{
     int r;
 
-    listing->request->scan = hold->scan;
     listing->locks = calloc(keys->n + 1, sizeof *listing->locks);
     listing->page = (struct fl_fast_page){
         .from = listing->locks, .cursor = keys->cursor, .is_last = keys->is_last};
@@ -116,6 +134,22 @@ static void on_keys(struct fl_fast_hold *hold, const struct fl_fast_page *keys)
         /* Else a key of a queue, or of another program. */
         if (name.len <= FL_FAST_NAME_MAX && strcspn(name.data, FL_FAST_KEY_SEPARATOR) == name.len)
             r = start_step(listing, name, fl_tier_look);
+    }
+    return r;
+}
+
+static void on_keys(struct fl_fast_hold *hold, const struct fl_fast_page *keys)
+{
+    struct listing *listing = listing_of(hold);
+    struct fl_fast_hold *request = listing->request;
+    int r;
+
+    if (keys->n > request->scan.count && listing->scan_count > request->scan.count) {
+        r = scan_fewer_keys(listing, keys->n);
+    } else {
+        request->scan.bucket = hold->scan.bucket;
+        request->scan.cursor = hold->scan.cursor;
+        r = look_at_locks(listing, keys);
     }
     if (r < 0)
         fail_listing(listing, &(struct fl_fast_why){.code = r, .text = fl_error_text(r)});
@@ -130,6 +164,7 @@ int fl_fast_scan(struct fl_fast *fast, struct fl_fast_hold *hold)
         return FL_E_NOMEM;
     listing->fast = fast;
     listing->request = hold;
+    listing->scan_count = SCAN_KEYS_MAX;
     r = start_step(listing, fl_str_from(hold->name), fl_tier_scan);
     if (r < 0)
         free(listing);

@@ -158,7 +158,7 @@ struct fl_fast_hold {
     struct { /* for fl_fast_scan(): where to start, and in on_scanned where to continue */
         unsigned bucket; /* stands for its shard, in all processes */
         uint64_t cursor;
-        uint32_t count; /* approximate number of keys to examine */
+        uint32_t count; /* approximate: locks for fl_fast_scan(), keys to examine for the tier */
     } scan;
     struct { /* for fl_fast_look(): which waiters to show */
         uint64_t from_ticket;

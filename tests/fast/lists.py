@@ -92,5 +92,33 @@ class Lists(unittest.TestCase):
         wait_for(lambda: not self.redis("KEYS", "*lock:paged/*"), "the release of all locks")
 
 
+class ListsOfLocks(unittest.TestCase):
+    def test_small_pages_need_no_more_scans_among_other_keys_and_miss_no_lock(self):
+        redis = self.enterContext(Redis())
+        bed = self.enterContext(Bed(nodes=1, options=["--redis", redis.address]))
+        stub = bed.lock(1)
+        session = stub.create_session(ttl_ms=3600000)
+        for name in NAMES:
+            stub.Acquire(session_id=session, name=name, tier=lock_pb2.FAST)
+
+        def pages(size):
+            answers = [stub.List(tier=lock_pb2.FAST, page_size=size)]
+            while token := answers[-1].next_page_token:
+                answers.append(stub.List(tier=lock_pb2.FAST, page_size=size, page_token=token))
+            self.assertEqual({item.name for answer in answers for item in answer.items}, set(NAMES))
+            return [len(answer.items) for answer in answers]
+
+        def scans(list_locks, *arguments):
+            redis("CONFIG", "RESETSTAT")
+            list_locks(*arguments)
+            return calls(redis, "scan")
+
+        self.assertLess(max(pages(5)), len(NAMES) / 2)
+        ls = bed.tool, "ls", "--tier", "fast"
+        self.assertEqual(scans(*ls, "--max", "10"), scans(*ls))
+        redis("EVAL", "for i = 1, 20000 do redis.call('SET', 'cache:' .. i, 'x') end", 0)
+        self.assertLessEqual(scans(pages, 10), 2 * scans(pages, 1000))
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2)

@@ -47,7 +47,8 @@ static int collect(struct fl_client *client, enum fl_lock_tier tier, const char 
     int r;
 
     do {
-        uint32_t size = max - n < PAGE_SIZE ? (uint32_t)(max - n) : PAGE_SIZE;
+        /* A small page of fast locks can cost Redis more scans than a large one. */
+        uint32_t size = tier != FL_FAST && max - n < PAGE_SIZE ? (uint32_t)(max - n) : PAGE_SIZE;
 
         r = tier == FL_FAST ? fl_list_fast_names(client, prefix, page, size, &listing, error)
                             : fl_list_names(client, prefix, page, size, &listing, error);
