@@ -17,6 +17,10 @@
 #include "base/clock.h"
 #include "base/file.h"
 
+#define DIGITS "0123456789"
+/* Ten times the largest unit fits into 64 bits. */
+#define EXPONENT_MAX 18
+
 #define ACCOUNT           "/var/run/secrets/kubernetes.io/serviceaccount/"
 #define ACCOUNT_BYTES_MAX 65536
 #define SILENCE_S_MAX     15
@@ -294,19 +298,55 @@ const json_t *kube_find(const json_t *list, const char *key, const char *value)
     return NULL;
 }
 
-double kube_bytes(const char *quantity)
-{
-    static const struct {
-        const char *suffix;
-        double bytes;
-    } units[] = {{"", 1},        {"m", 1e-3},    {"k", 1e3},     {"M", 1e6},
-                 {"G", 1e9},     {"T", 1e12},    {"P", 1e15},    {"Ki", 0x1p10},
-                 {"Mi", 0x1p20}, {"Gi", 0x1p30}, {"Ti", 0x1p40}, {"Pi", 0x1p50}};
-    char *suffix;
-    double number = strtod(quantity, &suffix);
+/* A unit is `bytes` / `divisor`. */
+struct unit {
+    uint64_t bytes, divisor;
+};
 
-    for (size_t i = 0; i < FL_ARRAY_LEN(units) && number > 0; i++)
-        if (strcmp(suffix, units[i].suffix) == 0)
-            return number * units[i].bytes;
-    return -1;
+/* "Gi", "G", or an exponent such as "e+09". */
+static bool parse_unit(const char *suffix, struct unit *ret_unit)
+{
+    static const char binary[] = "KMGTPE", decimal[] = "num.kMGTPE"; /* from 10^-9 */
+    const char *at;
+    long exponent = 0;
+    char *end;
+
+    *ret_unit = (struct unit){1, 1};
+    if (suffix[0] == '\0')
+        return true;
+    if (strcmp(suffix + 1, "i") == 0 && (at = strchr(binary, suffix[0])) != NULL) {
+        ret_unit->bytes <<= 10 * (at - binary + 1);
+    } else if (suffix[1] == '\0' && suffix[0] != '.' && (at = strchr(decimal, suffix[0])) != NULL) {
+        exponent = 3 * (at - decimal) - 9;
+    } else {
+        exponent = strtol(suffix + 1, &end, 10);
+        if (strchr("eE", suffix[0]) == NULL || end == suffix + 1 || *end != '\0' ||
+            exponent < -EXPONENT_MAX || exponent > EXPONENT_MAX)
+            return false;
+    }
+    for (; exponent > 0; exponent--)
+        ret_unit->bytes *= 10;
+    for (; exponent < 0; exponent++)
+        ret_unit->divisor *= 10;
+    return true;
+}
+
+int64_t kube_bytes(const char *quantity)
+{
+    const char *whole = quantity + strspn(quantity, " +");
+    size_t n_whole = strspn(whole, DIGITS);
+    const char *fraction = whole + n_whole + (whole[n_whole] == '.');
+    size_t n_fraction = strspn(fraction, DIGITS);
+    uint64_t units = 0, bytes = 0;
+    struct unit unit;
+
+    if (!parse_unit(fraction + n_fraction, &unit) ||
+        (n_whole != 0 &&
+         !fl_str_to_number((struct fl_str){whole, n_whole}, INT64_MAX / unit.bytes, &units)))
+        return -1;
+    /* From the last digit. Rounding up in each step gives the same as rounding up once. */
+    while (n_fraction-- > 0)
+        bytes = ((uint64_t)(fraction[n_fraction] - '0') * unit.bytes + bytes + 9) / 10;
+    bytes = (units * unit.bytes + bytes + unit.divisor - 1) / unit.divisor;
+    return bytes != 0 && bytes <= INT64_MAX ? (int64_t)bytes : -1;
 }

@@ -41,7 +41,8 @@ json_t *kube_get(const json_t *object, const char *path);
 const char *kube_text(const json_t *object, const char *path);
 /* The item of a list whose `key` has this value. NULL: none. */
 const json_t *kube_find(const json_t *list, const char *key, const char *value);
-/* The bytes of a quantity such as "2Gi". Negative: it is invalid. */
-double kube_bytes(const char *quantity);
+/* The bytes of a quantity such as "2Gi", rounded up. Negative: it is invalid. The result is exact,
+ * because Kubernetes stores a size in another unit: "2.8Gi" becomes "3006477107200m". */
+int64_t kube_bytes(const char *quantity);
 
 #endif

@@ -126,6 +126,12 @@ class WithoutNodes(Release):
         self.assertEqual(self.api.changes, [*((f"PATCH {CLAIMS}/data-fl-{i}", {"spec": size("1074M")}) for i in (1, 3)),
                                             (f"DELETE {SET}", {"propagationPolicy": "Orphan"})])
 
+    def test_a_size_that_kubernetes_stores_in_another_unit_is_unchanged(self):
+        for given, stored in ("2.8Gi", "3006477107200m"), ("1.23456Gi", "1325598706238m"), ("4.1G", "4100M"):
+            self.api.objects[SET]["spec"]["volumeClaimTemplates"][0]["spec"].update(size(stored))
+            self.job("check", f"--volume-size={given}")
+            self.assertEqual(self.changes(), [])
+
     def test_the_volume_for_backups_is_created_once_and_enlarged(self):
         claim = f"{CLAIMS}/fl-backups"
         for wanted, changes in ("2Gi", [f"POST {CLAIMS}"]), ("2Gi", []), ("3Gi", [f"PATCH {claim}"]):

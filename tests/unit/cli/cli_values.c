@@ -7,8 +7,36 @@
 
 #include "../client/fake_channel.h"
 #include "cli/cli.h"
+#include "cli/kubernetes/kube_api.h"
 
 static const struct cli_command command = {.name = "test", .help = "help\n", .is_local = true};
+
+/* Kubernetes stores a size in another unit, rounded up to a thousandth of a byte. */
+TEST(a_volume_has_the_same_size_in_each_unit)
+{
+    static const struct {
+        const char *given, *stored;
+        int64_t bytes;
+    } cases[] = {
+        {"2.5Gi", "2560Mi", 2684354560},
+        {"2.8Gi", "3006477107200m", 3006477108},
+        {"1.23456Gi", "1325598706238m", 1325598707},
+        {"1.1Ti", "1209462790553600m", 1209462790554},
+        {"4.1G", "4100M", 4100000000},
+        {"2.147483648e+09", "2147483648", 2147483648},
+        {"+.5Ei", "512Pi", INT64_C(1) << 59},
+        {"2E", "2e18", 2000000000000000000},
+    };
+    static const char *const invalid[] = {"",     "Gi", "0",   "-1Gi", "2GB", "2K",  "2gi",
+                                          "1.2.", "2e", "inf", "0x10", "8Ei", "1e19"};
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(cases); i++) {
+        assert_int_equal(kube_bytes(cases[i].given), cases[i].bytes);
+        assert_int_equal(kube_bytes(cases[i].stored), cases[i].bytes);
+    }
+    for (size_t i = 0; i < FL_ARRAY_LEN(invalid); i++)
+        assert_int_equal(kube_bytes(invalid[i]), -1);
+}
 
 TEST(times_are_read_with_their_units)
 {
