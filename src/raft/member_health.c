@@ -49,8 +49,8 @@ _Static_assert(FL_DISK_STATES_MAX >= FL_MEMBERS_MAX, "the store has a place for 
 /* An idle disk gets a test write after this time. Otherwise it could hang unnoticed, and its voter
  * would still count as healthy. */
 #define IDLE_PROBE_MS 3000
-/* A commit proves that the other disks write only if it comes within this time. The proof then
- * stays valid for the same time. */
+/* While our disk hangs, the commit of a newer entry proves that the other disks write. It counts
+ * only if it comes within this time after we began to wait for it, and then for this time again. */
 #define PROOF_MS 3000
 /* The members' disk states are written to the vote file this often, and also whenever a member
  * restarts or enters a new term. */
@@ -283,8 +283,8 @@ static bool has_ready_peer(const struct fl_member *m, const struct fl_member_inf
     return false;
 }
 
-/* After fl_member_step_down(), the leader hands over as soon as another member is ready.
- * fl_member_stop() makes one last attempt itself. */
+/* A leader that is about to stop (fl_member_step_down()) tries to transfer leadership whenever
+ * another member is ready. These attempts end with fl_member_stop(), which makes the last one. */
 static void hand_over_before_stop(struct fl_member *m)
 {
     if (m->stop_deadline_ms == 0 && m->has_ready_peer && m->now_ms >= m->next_transfer_ms &&
@@ -352,8 +352,9 @@ static bool lacks_ready_voter(const struct fl_member *m)
                                        is_reachable, members.n);
 }
 
-/* Once this node is ready, a rolling restart may stop the leader. The other voters must then be
- * able to hold an election with this node, which needs a connection in each direction. */
+/* After its start, a node does not report itself ready until it has a connection in each direction
+ * with the other ready voters, or AWAIT_VOTERS_MS have passed. A rolling restart may stop the
+ * leader as soon as this node is ready, and the election then needs those connections. */
 void fl_member__await_voters(struct fl_member *m)
 {
     if (m->now_ms >= m->awaits_voters_until_ms ||
@@ -392,8 +393,8 @@ bool fl_member__is_cut_off(const struct fl_member *m)
                                          (timeout_ms > SILENT_MS ? timeout_ms : SILENT_MS);
 }
 
-/* A member whose disk hangs does not count as lagging. The hang is reported by itself, and has its
- * own rule for readiness. */
+/* A member whose disk hangs does not count as lagging. The status shows the hang in a field of its
+ * own, and fl_member__only_others_write() decides whether that member is still ready. */
 bool fl_member__lags(const struct fl_member *m, uint64_t server)
 {
     bool can_judge = server == m->server ? !leads(m) && fl_engine_leader(m->engine) != 0 : leads(m);

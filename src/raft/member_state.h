@@ -50,8 +50,10 @@ struct fl_member {
     uint64_t members_index; /* the latest change that gateways know */
     struct dialled_peer {
         uint64_t id;
-        uint64_t change; /* the index of the member change in which the peer learned about us, while
-                            we do not know the peer; 0: it is in our configuration */
+        /* Another member has a newer configuration than ours, which lists this peer. This is the
+         * log index of that configuration, and we keep the connection until we have reached it. 0:
+         * the peer is in our own configuration. */
+        uint64_t change;
         uint64_t replaced_ms; /* when this directory replaced a lost one; 0: unknown */
         bool is_lost_again;
     } peers[2 * FL_MEMBERS_MAX];
@@ -119,8 +121,9 @@ struct fl_member {
 
     uint64_t successor; /* of the transfer of leadership at the last step; 0: none */
     bool is_stopping, has_stopped;
-    bool has_ready_peer;       /* at the last check of the members' health */
-    uint64_t stop_deadline_ms; /* 0: it has at most stepped down */
+    bool has_ready_peer; /* at the last check of the members' health */
+    /* When the node stops even if it still leads. 0: fl_member_stop() has not been called. */
+    uint64_t stop_deadline_ms;
 };
 
 static inline bool leads(const struct fl_member *m)

@@ -26,8 +26,14 @@
  *   the vote or the acknowledgements of its lost directory.
  * - A voter's lost directory is removed only when its replacement has caught up. If the old
  *   directory answers again before that, the replacement is removed instead.
- * - A voter is not removed if fewer than three would remain. No node is removed unless a majority
- *   of the remaining voters can store new entries. */
+ * - The engine refuses to remove a voter if fewer than three would remain, counting a standby that
+ *   is about to take the voter's place.
+ * - A node is removed only if a majority of the remaining voters can store new entries. A lost
+ *   directory is removed without this check, because it stores nothing anyway.
+ *
+ * In this file, `node` is the ID that the operator chose, and `server` and a member's `id` are
+ * server IDs. fl_member_list_find() takes either. For a node ID it returns the node's oldest
+ * server, whereas newest_of() returns the newest. */
 #include "raft/membership.h"
 
 #include <inttypes.h>
@@ -216,9 +222,10 @@ static bool is_too_old(const struct fl_membership *ms, const struct fl_newcomer 
     return newcomer->server != 0 && newcomer->level < ms->level;
 }
 
-/* A directory that was replaced before it heard of the cluster is still empty, and can be added
- * again. But the goal that replaced it would remove it once more, so that goal is withdrawn first.
- * Returns false if no goal replaces this server. */
+/* Suppose that a node was added, and was then replaced before it received anything. Its directory
+ * is still empty, so it can be added again, with the same server ID. But the member that replaced
+ * it still has the goal to remove that server, so this function clears that goal first. Returns
+ * false if no member has such a goal. */
 static bool withdraw_replacement(struct fl_membership *ms, const struct fl_member_list *list,
                                  uint64_t server)
 {
@@ -259,9 +266,10 @@ static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newc
     return r;
 }
 
-/* An empty node may belong to another cluster if its --peer options name other nodes, but none of
- * our members. It is then not added automatically. A node that names only itself is accepted,
- * because the first node of a cluster that has grown still has such options. */
+/* An empty node with a member's node ID may be meant for another cluster, so its --peer options
+ * decide. It is accepted if they name another of our members at the right address. It is also
+ * accepted if they name only the node itself, as on the first node of a cluster that began with one
+ * node. Otherwise the operator must add it. */
 bool fl_membership_may_replace(const struct fl_membership *ms, const struct fl_handshake *theirs,
                                const char *dialled)
 {
@@ -304,8 +312,10 @@ bool fl_membership_meet(struct fl_membership *ms, uint64_t now_ms,
     if (newcomer->level != theirs->level && theirs->level < ms->level)
         fl_warn("member", "node %" PRIu64 " " TOO_OLD, node);
     newcomer->level = theirs->level;
+    /* We dialled the newcomer by its node ID. After the handshake, the connection is known by the
+     * server ID. */
     if (newcomer->dialled == node)
-        newcomer->dialled = server; /* the connection has taken this ID */
+        newcomer->dialled = server;
     return true;
 }
 
@@ -436,9 +446,9 @@ static int want_node(struct fl_membership *ms, const struct fl_member_list *list
     return fl_engine_set_goal(ms->engine, ms->now_ms, member->id, order->address, goal);
 }
 
-/* A standby that lacks entries gets its vote only after it has acknowledged them, which shows that
- * it runs. But in a quiet cluster, a dead standby still has the whole log, and would get its vote
- * at once. */
+/* The engine promotes a standby as soon as the standby has the whole log. In a busy cluster, a dead
+ * standby never gets that far. But in a quiet cluster it may still have the whole log, and would
+ * become a voter at once, so the leader checks that it answers. */
 static bool is_dead_standby(const struct fl_membership *ms, const struct fl_member_info *member)
 {
     uint64_t match = fl_engine_match_index(ms->engine, member->id);

@@ -280,8 +280,9 @@ void fl_failover_leave(struct fl_failover *f, struct fl_failover_link *link)
         link->role = FL_FAILOVER_LEFT;
 }
 
-/* Another link has won. Its answer shows that our own process runs, so a link that is still silent
- * can be closed. */
+/* Another link has won. An attempt is closed, and a link that was in use may finish its calls. But
+ * if its probe is overdue, it is closed too. The winner's answer shows that our own process is
+ * running, so the silence is not our fault. */
 static void lose(struct fl_failover *f, struct fl_failover_link *link)
 {
     if (fl_failover_is_attempt(link))
@@ -393,7 +394,8 @@ static void note_unfit(struct fl_failover *f, uint64_t now_ms, struct fl_failove
         link->answered_ms = now_ms;
     link->role = FL_FAILOVER_UNFIT;
     link->recheck_ms = now_ms + max_u64((now_ms - link->answered_ms) / 2, RECHECK_MS_MIN);
-    /* The attempt no longer delays the next one, and a waiting call may not need a leader. */
+    /* This attempt no longer lengthens the gap, so the next one may be due. A waiting call that
+     * needs no leader can also use this link now. */
     fl_failover_tick_by(f, now_ms);
 }
 
@@ -481,7 +483,9 @@ static void check_silence(struct fl_failover *f, uint64_t now_ms, struct fl_fail
     } else if (link == f->current) {
         link->role = FL_FAILOVER_SUSPECT;
         f->current = NULL;
-    } else if (f->current != NULL) { /* no race runs, so the link needs a timeout */
+    } else if (f->current != NULL) {
+        /* We have left this link, and it is overdue. No race runs whose winner would close it, so
+         * it needs a timeout. */
         link->keepalive.due_ms = now_ms + f->config.connect_timeout_ms;
     }
 }

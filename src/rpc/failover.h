@@ -10,9 +10,10 @@
  *       follows the last winner.
  *   D2  The next attempt starts after a gap, and earlier attempts stay open. After a refusal it
  *       starts at once, but the channel pauses for at most two gaps when all have refused.
- *   D3  Each attempt that TCP has connected, but that has not answered, lengthens the wait by two
- *       gaps, and gives the next attempt a longer timeout. Once eight attempts have joined others
- *       without a message for any call, the gap doubles with each attempt.
+ *   D3  If n attempts have a TCP connection but no answer, the next attempt starts after 2n gaps,
+ *       and gets a longer timeout. A long race slows down too: once eight attempts have started
+ *       while another was open, and no call has received a message, the wait doubles with each
+ *       attempt. The longer of these two waits applies, up to 2 s.
  *   D4  The first attempt whose probe is answered wins. A gateway without a leader wins only after
  *       a delay, unless it finds a leader, or a waiting call does not need one.
  *   D5  A link whose probe is overdue takes part in the race, and can still win it. The winner
@@ -118,8 +119,9 @@ void fl_failover_close_left(struct fl_failover *f, const char *why);
 void fl_failover_close(struct fl_failover *f, struct fl_failover_link *link, const char *why);
 /* Adds a link that takes no part in the race. It only gets the timeouts of an attempt. */
 void fl_failover_add_spare(struct fl_failover *f, struct fl_failover_link *link);
-/* Returns the turn of the oldest attempt that is still open, or else of the next attempt. If the
- * result advances by the number of endpoints while a call waits, no endpoint can be reached. */
+/* Attempts are numbered, and an attempt's number is its turn. This returns the turn of the oldest
+ * attempt that is still open, or of the next attempt if none is open. If the result has grown by
+ * the number of endpoints while a call was waiting, each endpoint has been tried in vain. */
 uint64_t fl_failover_first_open_turn(const struct fl_failover *f);
 bool fl_failover_is_attempt(const struct fl_failover_link *link);
 

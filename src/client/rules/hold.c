@@ -21,8 +21,9 @@
  *
  * - An acquire gets exactly one answer, and the hold has only one request at a time. The next
  *   request starts after the back end is done with the previous one.
- * - A refusal or a cancellation is final. The hold stays alive until the back end has ended the
- *   request, and the back end releases a grant that arrives late.
+ * - Once the application is told of a refusal or a cancellation, that answer is final. The hold
+ *   stays alive until the back end has ended the request, and the back end releases a grant that
+ *   arrives late.
  * - A lost lock never becomes valid again. Every change of state is checked against the table
  *   below.
  * - When the hold gives up a lock by itself, because the application has reported no progress, it
@@ -38,7 +39,8 @@
 
 /* ---- States ----
  *
- * A call of the back end may free the hold, so such a call is always the last action of a step. */
+ * A call of the back end may free the hold, so such a call is always the last action of a step. The
+ * exception is `connection_error`, which only reads. */
 
 #define TO(state) (1u << FL_HOLD_##state)
 
@@ -75,7 +77,9 @@ static uint64_t next_tick_ms(const struct fl_hold *hold, uint64_t now_ms)
         if (hold->backend->has_deadline)
             return *hold->trusted_until_ms;
         return progress_deadline_ms(hold);
-    case FL_HOLD_LOST: /* heartbeats keep the rest of a set, so it still needs progress */
+    case FL_HOLD_LOST:
+        /* If a set has lost one name, heartbeats still keep its other names. They must be released
+         * too if the application reports no progress. */
         return hold->request.n_members > 1 && hold->lost_cause != FL_LOST_NO_PROGRESS
                    ? progress_deadline_ms(hold)
                    : UINT64_MAX;
@@ -128,8 +132,8 @@ static void on_routed(struct fl_client_route *route, struct fl_target *home)
     struct fl_hold *hold = FL_CONTAINER_OF(route, struct fl_hold, route);
 
     (void)home;
-    /* Otherwise the back end has not ended the refused request yet. The next request follows when
-     * it has. */
+    /* In any other state, the back end is not done with the refused request yet. When it is, the
+     * hold pauses, and then sends the next request. */
     if (hold->state == FL_HOLD_ROUTING)
         send_request(hold, hold->routing->now_ms);
 }
@@ -248,7 +252,9 @@ static bool waits_again(struct fl_hold *hold, const struct fl_hold_event *refusa
 {
     int code = refusal->error->code;
 
-    if (hold->request.has_overtaken) /* our own background release may be the cause */
+    /* The request was refused before our own earlier background release was confirmed, so our old
+     * lock may have caused the refusal. */
+    if (hold->request.has_overtaken)
         return refusal->now_ms < hold->route.give_up_ms;
     if (code == FL_E_SESSION_GONE)
         return (has_expired(refusal) && refusal->now_ms < hold->wait_until_ms) ||
@@ -277,8 +283,9 @@ static bool is_excluded_by_other_client(const struct fl_hold_event *refusal)
 }
 
 /* Whether the cluster may have granted us this lock without the application ever seeing the grant.
- * The acquire then fails as "unavailable". "Not granted" would suggest that another client does the
- * work, and "lost" that our own work had begun, but possibly nobody has done it. */
+ * The acquire then fails as "unavailable", because both other errors would mislead. "Not granted"
+ * suggests that another client is doing the work, and "lost" suggests that our own work had begun.
+ * In fact, perhaps nobody has done the work. */
 static bool hides_unused_grant(const struct fl_hold *hold, const struct fl_hold_event *refusal)
 {
     int code = refusal->error->code;

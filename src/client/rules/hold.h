@@ -104,9 +104,11 @@ struct fl_hold {
     void *backend_data; /* borrowed; the header of the back end names its type */
     const struct fl_hold_effects *effects;
     struct fl_routing *routing;
-    uint32_t request_wait_ms_max; /* a longer wait takes several requests */
-    uint32_t max_hold_ms;         /* the longest time without a report of progress; 0: no limit */
-    enum fl_lock_tier tier;       /* as requested */
+    /* The longest wait of one request. A wait without a limit takes several requests. A wait with a
+     * limit ends at its first timeout, so this must be at least that limit. */
+    uint32_t request_wait_ms_max;
+    uint32_t max_hold_ms;   /* the longest time without a report of progress; 0: no limit */
+    enum fl_lock_tier tier; /* as requested */
 
     /* Any thread may read these three fields. */
     _Atomic enum fl_hold_state state;

@@ -21,10 +21,12 @@
  * An outdated table only costs time, because the clusters check each request themselves. Safety
  * depends on this file in two ways:
  *
- * - The client never goes back to an older version of the table, or to a cluster that was replaced,
+ * - The client never goes back to an older version of its table, or to a cluster that was replaced,
  *   where tokens would be lower. With a table, only a later table can name a cluster's successor.
  *   Without one, the client follows a cluster that was restored from its own cluster, or from one
- *   of that cluster's predecessors. It uses no response of any other cluster.
+ *   of that cluster's predecessors. It uses no response of any other cluster. A table with another
+ *   ID has unrelated versions, and is accepted only from the cluster that the application has
+ *   configured.
  * - A call that must not run twice is repeated only if it was never sent, or was refused before it
  *   could run. */
 #include "client/rules/routing.h"
@@ -317,8 +319,9 @@ void fl_routing_read_ended(struct fl_routing *routing, struct fl_target *target,
     {
         struct fl_client_route *route = route_of(link);
 
-        /* A request that was never sent waits for a read from the source. If that cluster has
-         * failed, another one is the source now, and the request waits for its table. */
+        /* A request without a target is waiting for a read of the table before its first attempt.
+         * If the source's read has ended, the request is sent. But the source changes when a
+         * cluster fails, and the request then waits for a read from the new source. */
         if (route->target == NULL &&
             (routing->source == target || !read_table(routing, routing->source)))
             schedule(routing, route, 0);
@@ -373,9 +376,10 @@ void fl_routing_unreachable(struct fl_routing *routing, struct fl_target *target
 
 /* ---- Which cluster answers ---- */
 
-/* Whether the cluster was restored from the target or from one of its predecessors. Two restores of
- * one lost cluster share a predecessor, so each looks like the other's successor. The client
- * therefore never returns to a cluster that it has left, where tokens would be lower. */
+/* Whether the cluster was restored from the target or from one of its predecessors. Suppose that A
+ * is lost, and is restored first as B and then as C. The client moves from B to C, because C comes
+ * from B's predecessor A. By the same rule it could move back to B, where tokens are lower. So a
+ * cluster that the client has left never counts as a successor. */
 static bool is_successor(const struct fl_target *target, const struct fl_lineage *cluster)
 {
     if (fl_lineage_has(&target->past, cluster->ids[0]))
@@ -401,8 +405,9 @@ bool fl_routing_meet(struct fl_routing *routing, struct fl_target *target,
     if (target->instance != cluster->ids[0] && !is_placed && is_successor(target, cluster) &&
         find_target(routing, cluster->ids[0]) == NULL)
         succeed(routing, target, cluster->ids[0]);
-    /* Another cluster at these endpoints can only raise the announced version. Otherwise its
-     * outdated table would hide a newer one that a different endpoint has announced. */
+    /* Notes the table version that the response announces. Only the expected cluster may lower the
+     * noted version. An old cluster may answer at one of the endpoints, and must not make us forget
+     * that another endpoint has announced a newer table. */
     if (version > target->announced || (version != 0 && target->instance == cluster->ids[0]))
         target->announced = version;
     if (target->instance != cluster->ids[0]) {
@@ -459,8 +464,9 @@ static bool may_repeat(const struct fl_client_route *route, const struct fl_rout
                (!failure->was_sent || fl_routing_is_wrong_cluster(failure->error));
     case FL_ROUTE_WATCH:
         return is_temporary || code == FL_OK;
-    /* The acquire has failed at this target before. If it was then sent to the target's successor,
-     * it still used the replaced cluster's session. */
+    /* An acquire is repeated here in only one case. This target has refused it before, and may have
+     * been replaced by its successor since. The second attempt then still used the old cluster's
+     * session, which the successor does not know. The next attempt opens a new session. */
     case FL_ROUTE_ACQUIRE:
         return code == FL_E_SESSION_GONE && route->target == failure->target && has_time;
     default:

@@ -43,8 +43,9 @@ struct fl_fast_sessions {
 /* What has started a round. If several kinds are wanted for the next round, it gets the highest. */
 enum round_kind {
     ROUND_NONE,
-    /* No heartbeat has started it, so it only updates the cache, except during an upgrade from
-     * 0.2.0. */
+    /* No heartbeat has started it. It repairs the list and reports losses like any round, but no
+     * heartbeat is acknowledged because of it. It renews only keys whose entries it restores, and
+     * during an upgrade from 0.2.0 the keys of unary calls. */
     ROUND_LOOK,
     ROUND_CALL,
     ROUND_STREAM,
@@ -139,11 +140,12 @@ struct hold {
     } state;
     fl_token token;
     uint64_t request_id;
-    uint64_t place;      /* in the pages of `opened` */
+    uint64_t place;      /* its position when the session's locks are sent to a stream in pages */
     uint64_t round;      /* the last round that listed it, or that began before its grant */
     uint64_t renewed_ms; /* when this gateway sent its last grant or renewal that succeeded */
     uint64_t seen_ms;    /* when it was last known to be held */
-    int fault; /* the result of its last renewal; if it is LOST, of the one that showed that */
+    /* The result of its last renewal. A lost hold keeps the error that showed the loss. */
+    int fault;
     unsigned n_calls; /* the number of calls that use it */
     bool is_of_stream;
     /* The last round for a heartbeat found its entry, so a unary heartbeat succeeds only if its key
@@ -246,7 +248,8 @@ static inline bool may_restore_own_entry(const struct hold *hold)
 
 /* Queues a copy of the effect and its strings. It may be changed until the step ends. */
 struct fl_fast_effect *fl_fast__emit(struct fast_session *session, struct fl_fast_effect effect);
-/* An order for the key of a lock, with the times of K2. */
+/* An order for the key of a lock. If the order grants or renews the key, the key then lasts for two
+ * TTLs and the session's lock delay. */
 struct fl_fast_effect *fl_fast__order_key(struct fast_session *session,
                                           struct fl_fast_effect order);
 void fl_fast__stop_order(struct fast_session *session, struct fl_fast_effect *order);
@@ -269,7 +272,8 @@ uint32_t fl_fast__note_ms(const struct fast_session *session);
 /* An order for the session's list, at its present place. */
 struct fl_fast_effect *fl_fast__order_list(struct fast_session *session,
                                            struct fl_fast_effect order);
-/* Gets the session's mark from the leader. If it has none, opens a list at `place` first (K9). */
+/* Gets the session's mark from the leader. If the session has none, this first opens a list at
+ * `place`, and then has the leader write a mark for it. */
 void fl_fast__mark(struct fast_session *session, uint64_t place);
 void fl_fast__note_mark(struct fast_session *session, uint64_t mark, uint64_t place,
                         uint64_t asked_ms);
@@ -346,8 +350,9 @@ void fl_fast__decide_beats(struct fast_session *session);
 const char *fl_fast__last_error(const struct fast_session *session);
 /* How long a heartbeat waits for Redis, and a stream's request for the list. */
 uint32_t fl_fast__patience_ms(const struct fast_session *session);
-/* For a lock that was granted on a stream that the client had left, or that has returned. Clients
- * release what they do not expect. */
+/* Sends a stream its locks again if it has not been told of one of them. That lock was granted on a
+ * stream that the client had already left, or Redis has lost its release. The client releases any
+ * lock that it does not expect. */
 void fl_fast__relist_if_untold(struct fast_session *session);
 
 /* --- fast_renewals.c --- */

@@ -21,8 +21,9 @@
  * that, Redis gives a key to only one owner, so there can be two holders only if a key disappears
  * while its client trusts it. Two rules prevent that:
  *
- * - A grant is answered only while its key is new. Even a heartbeat that has just missed the entry
- *   cannot make the client trust the lock for longer than the key lasts.
+ * - A grant is answered only if its entry was added soon after its key was set. A heartbeat that
+ *   reads the list just before the entry arrives is acknowledged without renewing that key. The key
+ *   is then still new enough to outlast the client's trust, as fast_rounds.c calculates.
  * - A call that fails does not delete its key, because a retry at another gateway may have received
  *   the same grant. The key is deleted only if the client releases or withdraws it, or the session
  *   has ended. Otherwise it expires.
@@ -36,7 +37,11 @@
  *
  *     acquire:  identifying -> [locating] -> [probing] -> [recounting] -> acquiring
  *               -> [marking] -> listing
- *     release:  identifying -> unlisting -> [locating -> unlisting] -> deleting */
+ *     release:  identifying -> [unlisting] -> [locating -> [unlisting]] -> deleting
+ *
+ * A release normally removes its entries at once. If another gateway has granted the lock, this one
+ * may have to ask the leader where the list is: first, if it knows no mark, or else after the
+ * removal has found nothing. If the leader says that there is no list, only the key is deleted. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -266,9 +271,10 @@ static void on_listed(void *subject, const struct fl_fast_event *result)
     continue_after_listing(call, call->call_id != 0 || result->code == FL_OK ? result : NULL);
 }
 
-/* Handles the result of an entry that the grant did not wait for. If the list is sealed, a unary
- * heartbeat has ended the mark. The session then needs a new mark, or no resume would find the
- * lock. The next reading of the list repairs any other failure. */
+/* Handles the result of adding an entry that the grant did not wait for. A unary heartbeat may have
+ * found the list empty, sealed it so that Redis refuses further entries, and ended its mark. The
+ * session then needs a new mark, or a resume would not read the list. After any other failure, the
+ * next reading of the list adds the entry again. */
 static void on_listed_after_grant(void *subject, const struct fl_fast_event *result)
 {
     struct fast_session *session = subject;
@@ -656,8 +662,10 @@ static void begin_release(struct call *call)
     const struct hold *hold = fl_fast__find_hold(call->session, name, call->token, 0);
     bool is_unused = hold == NULL || (hold->state == HOLD_RELEASED && hold->n_calls == 0);
 
-    /* If the stream knows the lock, it gets `opened` again should the entry return. Any other
-     * release must be remembered. */
+    /* A failover of Redis can bring a removed entry back, so the gateway remembers the release in
+     * order to repeat it. That is not necessary if the session's stream knows the lock. The gateway
+     * would then send the client its locks again, and the client releases any that it does not
+     * expect. */
     if (hold == NULL || !hold->is_told)
         fl_fast__remember_release(call->session, name, call->token);
     else if (call->is_unary)

@@ -13,7 +13,9 @@
  *   only on the list's server.
  * - If the client has released an entry's lock at this gateway, the lock is released again.
  * - If a hold has no entry, the gateway adds the entry again, provided that it granted the lock
- *   itself, or its stream still uses the lock. Otherwise it drops the hold.
+ *   itself, or the stream whose heartbeat started the round still uses the lock. Otherwise it drops
+ *   the hold, unless the client has named the lock in a resume. Such a hold stays without an entry
+ *   for as long as its key is renewed.
  *
  * Suppose that Bob uses unary calls, and has a TTL of 10 s. He got lock `a` through gateway 1, and
  * `b` through gateway 2. His heartbeat reaches gateway 1, whose round finds both entries, and
@@ -29,9 +31,10 @@
  * of a list that was read only in part.
  *
  * fast_beats.c acknowledges Bob's heartbeat only if a complete round began, and each listed key was
- * renewed, within the last 7.2 s. That round may have missed a grant of another gateway. But a
- * grant is listed within 2.4 s of setting its key, so that key is at most 9.6 s old. A key lasts
- * for 20 s, and therefore outlasts the 10 s for which Bob trusts it.
+ * renewed, within the last 7.2 s. That round may have missed a grant that another gateway listed
+ * after the round began. But a grant is listed within 2.4 s of setting its key, so that key is at
+ * most 7.2 s + 2.4 s = 9.6 s old. A key lasts for 20 s, so 10.4 s are left, and Bob trusts it for
+ * less than 10 s after his heartbeat.
  *
  *     idle -> reading the pages of the list -> restoring missing entries -> idle */
 #include "base/assert.h"
@@ -119,9 +122,10 @@ static void read_page(struct fast_session *session)
 
 /* --- Holds that the list lacks --- */
 
-/* Another gateway has found the list empty, has sealed it, and has ended the mark that tells
- * gateways of the list. The session needs a new mark. Otherwise no heartbeat would start a round,
- * and a unary client would never learn of its loss. */
+/* Redis had lost the entry, and now refuses it. Meanwhile a heartbeat has found the list empty, has
+ * sealed it against new entries, and has ended the session's mark. Without a mark, gateways do not
+ * read the list at a heartbeat, so a unary client would never learn that its lock is lost. The
+ * session therefore needs a new mark. */
 static void mark_again(struct fast_session *session, uint64_t sealed_mark)
 {
     session->round.has_failed = true;
@@ -158,8 +162,10 @@ static void restore_entry(struct hold *hold, fl_call_id call_id)
     hold->session->round.n_orders++;
 }
 
-/* Handles a hold that the list lacks. A stream's lock is not lost for that reason, because it does
- * not depend on the list: only a failed renewal of its key shows a loss. */
+/* Handles a hold that the list lacks. The entry is added again if possible, and otherwise the lock
+ * counts as lost. There are two exceptions, in which only the renewals of the key decide: the
+ * client has named the lock in a resume, or the lock belongs to the stream whose heartbeat started
+ * this round. */
 static void note_missing_entry(struct hold *hold)
 {
     const struct fast_session *session = hold->session;
@@ -186,8 +192,8 @@ static void on_checked(void *subject, const struct fl_fast_event *result)
 }
 
 /* Checks that the list exists at all. If a session has a mark but no list, Redis has lost the list,
- * and the session's unary heartbeats must fail. A stream needs no check, because its client
- * compares `opened` with its own locks. */
+ * and the session's unary heartbeats must fail. A stream needs no check. It gets the locks that the
+ * gateway knows in the message `opened`, and its client treats any other lock as lost. */
 static void check_list(struct fast_session *session)
 {
     if (session->round.kind != ROUND_CALL || session->mark == 0)

@@ -13,8 +13,9 @@
  *   cluster has the table of another service.
  * - A cluster that joins has locks in use whose names belong to another cluster.
  * - A cluster that is to be replaced still answers, may still run, or already has a successor.
- * - Names would move to a cluster with other access rules, or without their strict prefixes, which
- *   forbid fast locks.
+ * - Names would lose their access rules, or their strict prefixes, which forbid fast locks. Names
+ *   without rules may move anywhere. A cluster of release 0.1.0 cannot report its rules, so the
+ *   command then only warns.
  *
  * Suppose that the table gives `orders/` to the cluster `eu`, and an operator adds a cluster `us`
  * that has been running on its own. Without a table, `us` grants every name, and one of its clients
@@ -69,9 +70,11 @@ static int fail_in_use(const struct driver *d, const struct fl_placed_cluster *c
         FL_STR_ARGS(cluster->name));
 }
 
-/* Before the first table, each cluster grants every name. If only one cluster has locks in use, it
- * keeps all names at first, and an ordinary move takes them to their homes. If several have, each
- * must use only its own names. */
+/* Before the first table, each cluster grants every name, so locks may be in use at the wrong
+ * cluster. If only one cluster has locks in use, it becomes `ret_home`: the first table gives it
+ * all names, and an ordinary move then takes them to their homes. If none has, the cluster with the
+ * most grants is chosen, if there is one. If several have, each must use only its own names, and
+ * `ret_home` is -1, which means that no move is needed. */
 int fl_driver__find_first_home(const struct driver *d, const struct found *found, int *ret_home)
 {
     int busiest = -1, in_use = -1, misplaced = -1;
@@ -332,8 +335,9 @@ static bool is_strict(const struct fl_protection *protection, struct fl_str pref
     return false;
 }
 
-/* Whether names with this prefix move from the old home to the new home. The prefix may be longer
- * than the one that is being checked, and have its own line in the table. */
+/* Whether names with `prefix` are part of the move that is being checked, which takes `c->prefix`
+ * from the old home to the new home. A longer prefix is not part of it if its own line in the table
+ * gives it another home. */
 static bool is_moved(const struct protection_check *c, struct fl_str prefix)
 {
     return fl_str_has_prefix(prefix, c->prefix) &&
@@ -355,7 +359,8 @@ static int compare_protection(const struct protection_check *c, const struct fl_
                               const struct fl_protection *after)
 {
     struct fl_reader r = fl_reader_from(before->strict.data, before->strict.len);
-    /* New clusters may begin with different rules, but not one of them without any. */
+    /* If there is no table yet and no cluster has granted a lock, the clusters may have different
+     * rules. Names must then only not go from a cluster with rules to one without any. */
     bool are_new = c->d->table == NULL && c->found->most_grants == 0;
 
     if (strcmp(before->rules, "none") != 0) {
@@ -408,6 +413,8 @@ static int check_pair(const struct protection_check *c)
     return r;
 }
 
+/* An exact name needs no check. It has only stayed behind in a move of its prefix, and that move
+ * was checked. */
 static void check_prefix(void *ctx, struct fl_str text, bool is_prefix, uint32_t old_clusters)
 {
     struct protection_check *c = ctx;

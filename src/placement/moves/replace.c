@@ -75,9 +75,9 @@ static void note_ttls(struct replacement *rep, const struct cluster_state *state
     known->session_ms = (uint32_t)max_of(known->session_ms, state->longest_session_ms);
 }
 
-/* Refuses an heir that had a place in an earlier table. That old cluster has come back, and its
- * successor is probably not lost, but only out of sight: a load balancer or a DNS name points at
- * the old nodes again. */
+/* Refuses an heir that is really an old cluster, which was replaced earlier and is running again.
+ * The cluster that replaced it is then probably not lost. More likely, a load balancer or a DNS
+ * name points at the old nodes again. */
 static int check_not_replaced(const struct driver *d, const struct fl_placed_cluster *successor,
                               const struct cluster_state *state)
 {
@@ -181,8 +181,8 @@ static int read_clusters(struct driver *d, struct replacement *rep)
     return result;
 }
 
-/* With `placement apply`, a file may enter restored clusters, but must change nothing else at the
- * same time. */
+/* `placement apply` also replaces clusters, if its file gives the endpoints of restored ones. That
+ * file must not change the number of clusters or the prefixes as well. */
 static int check_wanted(const struct driver *d)
 {
     if (d->wanted->n_clusters == d->table->n_clusters &&
@@ -271,8 +271,8 @@ static int outwait_holders(struct driver *d, struct replacement *rep)
     return survey(d, rep);
 }
 
-/* Everything that can refuse the command is checked before the wait, so that the operator does not
- * wait in vain. */
+/* The heirs' protection and the floor are checked before the wait, so that these checks do not make
+ * the operator wait in vain. A later survey can still refuse the command. */
 static int prepare_heirs(struct driver *d, struct replacement *rep)
 {
     unsigned n_heirs = 0;
@@ -361,8 +361,9 @@ static int seal(struct driver *d, struct replacement *rep, uint64_t version)
     return r;
 }
 
-/* The new coordinator gets the table last. So it grants nothing before all remaining clusters know
- * of it, and no later replacement can overlook it. */
+/* The new coordinator gets the table after all remaining clusters. So it grants nothing before they
+ * know of it, and no later replacement can overlook it. Any other heirs get the table afterwards,
+ * from spread(). */
 static int replace_with_seal(struct driver *d, struct replacement *rep)
 {
     uint64_t version =
@@ -418,7 +419,9 @@ static int spread(struct driver *d, const struct replacement *rep)
         if (find_named(rep, d->table->clusters[i].name) != NULL)
             named |= UINT32_C(1) << i;
     r = fl_driver__copy(d, ~named);
-    if (r == FL_E_EXISTS || r == FL_E_CONFLICT) /* a new coordinator may not know this table */
+    /* Another command has replaced the coordinator, or has begun to. The new coordinator may not
+     * know this table, so the heirs must not get it. */
+    if (r == FL_E_EXISTS || r == FL_E_CONFLICT)
         return r;
     if (r < 0)
         fl_driver__say(
@@ -471,9 +474,10 @@ int fl_driver__replace(struct driver *d, const struct fl_placed_cluster *cluster
     return r < 0 ? r : spread(d, &rep);
 }
 
-/* Whether the file of `placement apply` asks to replace the coordinator. It must do so for each
- * lost cluster explicitly, by giving new endpoints at which a restored backup of this service
- * runs. */
+/* Whether the file of `placement apply` asks to replace the coordinator. For that, the file must
+ * give the coordinator new endpoints, at which a cluster runs that was restored from a backup of
+ * this service. Each other cluster in the file must either answer with its old ID, or have been
+ * restored at new endpoints too. */
 bool fl_driver__wants_restored(const struct driver *d)
 {
     bool is_wanted = d->wanted->id != 0;
