@@ -437,12 +437,32 @@ int fl_driver__check_protection(const struct driver *d, const struct fl_placemen
     return c.result;
 }
 
+struct heir_check {
+    unsigned index;
+    const struct fl_protection *heir, *model;
+    bool lacks_strict;
+};
+
+static void check_heir_prefix(void *ctx, struct fl_str prefix, uint32_t homes)
+{
+    struct heir_check *c = ctx;
+
+    if ((homes >> c->index & 1) != 0 && is_strict(c->model, prefix) && !is_strict(c->heir, prefix))
+        c->lacks_strict = true;
+}
+
+static void check_heir_name(void *ctx, struct fl_str name, unsigned home)
+{
+    check_heir_prefix(ctx, name, UINT32_C(1) << home);
+}
+
 /* Returns the protection that the heir lacks, or NULL. The model is a different cluster than the
  * lost one, and may have different access rules. So the heir's rules count as lacking only if it
  * has none at all. */
 static const char *lack_of_heir(const struct driver *d, unsigned index,
                                 const struct fl_protection *heir, const struct fl_protection *model)
 {
+    struct heir_check c = {.index = index, .heir = heir, .model = model};
     struct fl_reader r = fl_reader_from(model->strict.data, model->strict.len);
 
     if (strcmp(heir->rules, "none") == 0 && model->rules[0] != '\0' &&
@@ -451,11 +471,12 @@ static const char *lack_of_heir(const struct driver *d, unsigned index,
     while (fl_reader_left(&r) != 0) {
         struct fl_str strict = fl_reader_str(&r, SIZE_MAX);
 
-        if ((fl_placement_homes_of_line(&d->table->now, strict) >> index & 1) != 0 &&
-            !is_strict(heir, strict))
-            return "strict prefixes";
+        check_heir_prefix(&c, strict, fl_placement_homes_of_line(&d->table->now, strict));
     }
-    return NULL;
+    /* The heir may get only a part of a strict prefix, such as `orders/eu/` of `orders/`. */
+    fl_placement_each_prefix(&d->table->now, check_heir_prefix, &c);
+    fl_placement_each_name(&d->table->now, check_heir_name, &c);
+    return c.lacks_strict ? "strict prefixes" : NULL;
 }
 
 int fl_driver__check_heir(const struct driver *d, unsigned index,

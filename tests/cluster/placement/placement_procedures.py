@@ -401,6 +401,26 @@ class Mistakes(Operator):
         self.refuse("replace us new-1:3362", "lacks the strict prefixes", eu, self.start("new", *rules))
         self.do("fencelock placement replace us new-1:3362 --old-ttl 0 --protection-may-differ")
 
+    def test_replace_keeps_a_strict_prefix_of_which_the_lost_cluster_had_a_part(self):
+        strict = "--strict-prefix", "pay/"
+        eu, us = self.start("eu", *strict), self.start("us", *strict)
+        self.create("prefix pay/us/ us\n")
+        us.kill(1)
+        self.refuse("replace us new-1:3362 --old-ttl 0", "lacks the strict prefixes", eu, self.start("new"))
+        self.start("new", "--strict-prefix", "pay/us/")  # covers all names of pay/ that it gets
+        self.do("fencelock placement replace us new-1:3362 --old-ttl 0")
+
+    def test_replace_keeps_the_strict_prefix_of_a_name_that_stayed(self):
+        strict = "--strict-prefix", "us/pay/"
+        eu, us = self.start("eu", *strict), self.start("us", *strict)
+        self.create()
+        holder = self.hold(us, "us/pay/1")
+        holder.stdout.readline()
+        self.do("fencelock placement move us/ eu")
+        holder.communicate("\n", timeout=PATIENCE)
+        us.kill(1)
+        self.refuse("replace us new-1:3362 --old-ttl 0", "lacks the strict prefixes", eu, self.start("new"))
+
     def test_replace_refuses_the_backup_of_another_cluster(self):
         self.start("eu"), self.start("us"), self.start("ap")
         self.create("cluster ap ap-1:3362\n")
