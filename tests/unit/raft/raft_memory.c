@@ -2,6 +2,7 @@
 #include "../test.h"
 
 #include <errno.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -17,10 +18,17 @@ struct file {
 
 static struct file files[32];
 static size_t n_files;
+static unsigned spare_mib; /* freed, but kept by the allocator */
 
 FILE *__real_fopen(const char *path, const char *mode);
 FILE *__wrap_fopen(const char *path, const char *mode);
 FILE *__wrap_fopen64(const char *path, const char *mode);
+struct mallinfo2 __wrap_mallinfo2(void);
+
+struct mallinfo2 __wrap_mallinfo2(void)
+{
+    return (struct mallinfo2){.fordblks = spare_mib * MIB};
+}
 
 FILE *__wrap_fopen(const char *path, const char *mode)
 {
@@ -61,7 +69,7 @@ static void set_machine(unsigned free_mib, unsigned cache_mib)
 /* The node uses 400 MiB, so it needs 116 MiB more. The machine has plenty. */
 static void start_in(const char *groups)
 {
-    n_files = 0;
+    n_files = spare_mib = 0;
     put("/proc/self", "status", "VmHWM:\t 921600 kB\nVmRSS:\t 409600 kB\n");
     put("/proc/self", "cgroup", "%s", groups);
     set_machine(30000, 0);
@@ -111,8 +119,17 @@ TEST(the_reserve_is_a_quarter_of_the_process_and_16_mib)
     set_limit(CONTAINER, "memory.max", 400 + 116);
     set_use(CONTAINER, 400, 0);
     assert_false(fl_memory_is_short());
-    set_use(CONTAINER, 404, 0); /* more than the allocator of this test has to spare */
+    set_use(CONTAINER, 401, 0);
     assert_true(fl_memory_is_short());
+}
+
+TEST(memory_that_the_allocator_keeps_counts_as_free)
+{
+    start_in("0::/\n");
+    set_machine(50, 0);
+    assert_true(fl_memory_is_short());
+    spare_mib = 100;
+    assert_false(fl_memory_is_short());
 }
 
 TEST(the_limit_of_a_parent_group_applies_to_all_that_it_contains)
