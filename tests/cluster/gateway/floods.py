@@ -87,6 +87,7 @@ def half_sent(n):
 class Sessions:
     """The part that is the same with and without TLS."""
     certs = tls = None
+    connections = SESSIONS
 
     @classmethod
     def setUpClass(cls):
@@ -146,10 +147,12 @@ class Sessions:
         """Unlike a flood of bytes, this reaches the limit at any speed: an idle connection has no timeout."""
         pid = self.bed.nodes[self.leader].process.pid
         limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
-        resource.prlimit(pid, resource.RLIMIT_NOFILE, (SESSIONS + 600, limits[1]))
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (self.connections + 1000, limits[1]))
+        held = []
         try:
-            held = self.hold(None, PREFACE + SETTINGS_OF_CLIENT, 400)
-            wait_for(self.evicted, "an eviction")
+            while not self.evicted():
+                self.assertLess(len(held), self.connections + 1000, "no connection was evicted")
+                held += self.hold(None, PREFACE + SETTINGS_OF_CLIENT, 100)
         finally:
             resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
         return held
@@ -177,8 +180,8 @@ class Sessions:
 
     def test_a_thousand_sessions_outlive_every_flood(self):
         """None of their connections is closed, and the leader stays. The program ends when one is lost."""
-        sessions = self.enterContext(Process(LOAD, "strict", self.bed.endpoints([self.leader]), SESSIONS, SESSIONS, 1,
-                                             30000, *([self.certs.dir] if self.certs else []),
+        sessions = self.enterContext(Process(LOAD, "strict", self.bed.endpoints([self.leader]), SESSIONS, self.connections,
+                                             1, 30000, *([self.certs.dir] if self.certs else []),
                                              stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         term = self.bed.statuses(self.leader)[self.leader]["term"]
         over, healthz = threading.Event(), []
@@ -298,6 +301,7 @@ class Floods(Sessions, unittest.TestCase):
 
 class TlsFloods(Sessions, unittest.TestCase):
     """The strangers have no certificate."""
+    connections = 100  # one thread plays all sessions, and would need minutes of a busy machine for more handshakes
 
     @classmethod
     def setUpClass(cls):
