@@ -96,7 +96,7 @@ class WithApt(Case):
         self.assertIn("continuing without root", self.install("debian 12", "raft", "libllhttp", sudo="exit 1"))
 
     def test_ubuntu_leaves_libraft_to_meson_and_needs_root_only_once(self):
-        self.assertIn("--no-install-recommends meson node-llhttp\n",
+        self.assertIn("--no-remove --no-install-recommends meson node-llhttp\n",
                       self.install("ubuntu 24.04", "raft", "libllhttp", "meson"))
         self.assertEqual(self.install("ubuntu 24.04", "raft"), "install-deps: all dependencies are installed\n")
 
@@ -113,8 +113,8 @@ class WithoutServices(Case):
         self.own = ["etc/rc2.d/S01own", "etc/systemd/system/multi-user.target.wants/own.service"]
         output("sh", "-ec", self.enabling(*self.own), cwd=self.root)
 
-    def enabling(self, *links):
-        return "".join(f"mkdir -p {os.path.dirname(link)}; ln -s /a/service {link}\n" for link in links)
+    def enabling(self, *links, target="/bin/sh"):
+        return "".join(f"mkdir -p {os.path.dirname(link)}; ln -s {target} {link}\n" for link in links)
 
     def links_after(self, installation, code):
         run("bash", self.script, "sh", "-ec", installation, cwd=self.root, code=code,
@@ -127,6 +127,11 @@ class WithoutServices(Case):
                             "etc/systemd/user/sockets.target.wants/new.socket")
         for ending, code in {"exit 0": 0, "exit 100": 100, "kill -INT $PPID": 130, "kill -HUP $PPID": 143}.items():
             self.assertEqual(self.links_after(new + ending, code), self.own, ending)
+
+    def test_the_links_of_a_removed_package_do_not_enable_it_again(self):
+        left = self.enabling("etc/rc2.d/S01removed", "etc/systemd/system/removed.service", target=self.root / "removed")
+        output("sh", "-ec", left, cwd=self.root)
+        self.assertEqual(self.links_after("cp /bin/sh removed", 0), self.own)
 
     def test_a_new_mask_stays(self):
         mask = "etc/systemd/system/masked.service"

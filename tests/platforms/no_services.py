@@ -35,6 +35,8 @@ class NoServices(unittest.TestCase):
     def test_the_services_of_the_machine_stay_the_same(self):
         bare = self.services()
         self.call("apt-get", "update", "-q")
+        self.install("redis-server")
+        self.call("apt-get", "remove", "-qy", "redis-server")  # leaves its links
         self.install("memcached")  # the control, and a service of the machine's owner
         before = self.services()
         for kind in before:
