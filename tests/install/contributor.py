@@ -159,10 +159,10 @@ class TestAll(Committed):
         self.assertEqual(self.ran(), ["build-asan/net_loop", "build/a", "build/b", "build/c", "build/kinds"])
 
     def test_make_test_runs_any_suite_and_installs_what_it_needs(self):
-        self.write("meson.build", IN_PARTS.replace("{", "{'a': 'lint', "))
+        self.write("meson.build", IN_PARTS.replace("{", "{'a': 'lint', 'b': ['browser', 'long'], "))
         self.write("scripts/install-deps", '#!/bin/sh\necho "install-$1" >>../ran').chmod(0o755)
         for suite, test, target in (("net_loop", "net_loop", "test"), ("lint", "a", "lint"),
-                                    ("cluster", "kinds", "test-extra"), ("hangs", "hangs", "test-all")):
+                                    ("cluster", "kinds", "test-extra"), ("browser", "b", "test-all")):
             self.call("make", "test", f"SUITE={suite}")
             self.assertEqual(set(self.ran()), {f"build/{test}", "install-test", f"install-{target}"})
 
