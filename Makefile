@@ -21,8 +21,9 @@ build: deps $(BUILD)/build.ninja
 	@grep -q '^build bin/fencelockd' $(BUILD)/build.ninja || meson configure $(BUILD) -Dprograms=true
 	@ninja -C $(BUILD) product
 
+# Stack traces need only line numbers. The rest of the debug information takes a fifth of the compiler's time.
 $(BUILD)/build.ninja:
-	@meson setup $(BUILD) -Dtests=false
+	@CFLAGS=$${CFLAGS--g0 -g1} meson setup $(BUILD) -Dtests=false
 
 deps:
 	@scripts/check-build $(BUILD) && scripts/install-deps
