@@ -101,6 +101,20 @@ def a_close_that_waits_still_reports_the_deadline_of_a_lease(s):
 
 
 @scenario
+def a_close_is_repeated_if_its_connection_breaks(s):
+    proxy, other = s.proxy(), s.client()
+    client = s.client(endpoints=proxy.endpoint)
+    lock = s.acquire(client).ok()
+    proxy.freeze()
+    closing = client("close")
+    lock.next("lost")
+    s.acquire(other, wait=100).fails("LockTimeout")  # gives the client time to send the close
+    proxy.disconnect()
+    closing.ok()
+    s.acquire(other).ok()
+
+
+@scenario
 def a_close_during_a_stall_releases_the_locks_afterwards(s):
     """After the stall, a client acts on late answers in the same moment in which it sends the close."""
     proxy, other = s.proxy(), s.client()

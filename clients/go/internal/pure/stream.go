@@ -7,6 +7,7 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
 	"github.com/fencelock/fencelock/clients/go/internal/rpc"
+	"github.com/fencelock/fencelock/clients/go/internal/session"
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
@@ -104,7 +105,7 @@ func (k *cluster) runStream(s *stream) {
 		}
 		return nil
 	}); err == nil {
-		err = fault.New(fault.Unreachable, "", "the server ended the stream")
+		err = session.ErrStreamEnded
 	} else if fault.Has(err, fault.Credential) && k.Credential.Renew(s.ctx) != credential {
 		err = errRenewed // the stream began before a slow file had answered
 	}

@@ -240,12 +240,15 @@ func (s *Session) Receive(m *wire.SessionResponse) {
 	}
 }
 
+// ErrStreamEnded is the end of a stream without an error, which is how the server confirms a close.
+var ErrStreamEnded error = fault.New(fault.Unreachable, "", "the server ended the stream")
+
 // Fail takes the end of the stream. A live session is resumed until its lease ends.
 func (s *Session) Fail(err error) {
 	s.reconnect(err)
-	// After a stall, a resume that the client has given up can arrive before the close, and take the session from this
-	// stream. The next stream repeats the close.
-	if fault.Of(err).Reason == "STREAM_REPLACED" {
+	// The close may not have reached the leader: the connection broke, the gateway is cut off, or a late resume took the
+	// session from this stream. The next stream repeats the close.
+	if err != ErrStreamEnded && fault.Has(err, fault.Unreachable, fault.NoLeader) {
 		s.isCloseSent = false
 	}
 	if s.isCloseSent || s.IsLive() && fault.Has(err, fault.SessionGone) {

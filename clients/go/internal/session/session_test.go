@@ -168,12 +168,21 @@ func TestAKeptStreamWithoutAnAcknowledgementIsLeftAgain(t *testing.T) {
 	s.at(6500, page("", "", r), "drop-kept Heartbeat Acquire")
 }
 
-func TestACloseIsRepeatedIfALateResumeReplacesItsStream(t *testing.T) {
+func TestACloseIsRepeatedUntilItIsConfirmed(t *testing.T) {
 	s, _ := newWaiter(t)
 	s.at(600, s.Close, "Close")
-	s.at(700, fault.New(fault.Unreachable, "STREAM_REPLACED", "replaced"), "drop")
-	s.at(2000, nil, "Resume")
-	s.at(2100, page("", ""), "Heartbeat Close")
+	now := time.Duration(700)
+	for _, err := range []error{fault.New(fault.Unreachable, "", "reset"), fault.New(fault.NoLeader, "NO_LEADER", "cut off"),
+		fault.New(fault.NoLeader, "STREAM_REPLACED", "replaced")} {
+		s.at(now, err, "drop")
+		now += 600
+		s.at(now, nil, "Resume")
+		s.at(now, page("", ""), "Heartbeat Close")
+	}
+	s.Step(now*time.Millisecond, func() { s.Fail(ErrStreamEnded) })
+	if s.IsLive() {
+		t.Fatal("the session is still open")
+	}
 }
 
 func TestAKeptStreamClosesTheSessionWhenItAnswers(t *testing.T) {
