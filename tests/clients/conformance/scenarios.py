@@ -347,7 +347,9 @@ def closing_notifies_holders_and_ends_calls(s):
     if change["state"] == "disconnected":  # the first answer of the node was slow
         change = client.next("state")
     change.has(state="connected")
-    client("state").ok(state="connected")
+    # After a stall, a resume that the client has given up can still replace its stream for a moment.
+    assert client("state").ok().result["state"] in ("connected", "disconnected")
+    s.wait_for(lambda: client("state").ok().result["state"] == "connected", "the state")
     election = client("elect", name=f"{s.name}/leader").ok()
     election.next("elected")
     wait, watch = s.acquire(client, wait="forever"), client("watch", name=s.name)
