@@ -4,7 +4,7 @@ Clients know only the endpoints of their own region. The placement table has the
 import unittest
 
 import fencelock
-from rig import Dev, Proxy
+from rig import PATIENCE, Dev, Proxy, within
 
 ROUND_TRIP_S = 0.08
 OWN = {"c1": "", "c2": "c2/"}  # the prefix of each region's names
@@ -20,7 +20,9 @@ class Regions(unittest.TestCase):
             self.addCleanup(link.close)
             table = table.replace(f" {link.target} ", f" {link.endpoint} ")
         self.cluster.tool("placement", "apply", "-", input=table, check=True)
-        self.clients = {region: fencelock.Client(endpoint, ttl=3) for region, endpoint in self.cluster.clusters.items()}
+
+    def connect(self, **options):
+        self.clients = {region: fencelock.Client(own, **options) for region, own in self.cluster.clusters.items()}
         for client in self.clients.values():
             self.addCleanup(client.close)
 
@@ -28,18 +30,18 @@ class Regions(unittest.TestCase):
         for region, client in self.clients.items():
             client.lock(f"{OWN[region]}{n}").acquire().release()
 
-    def connections(self):
-        return {region: link.connections for region, link in self.links.items()}
-
     def test_a_lock_of_the_own_region_does_not_use_the_link(self):
-        before = self.connections()
-        for n in range(100):
-            self.use_own_names(n)
-        self.assertEqual(self.connections(), before)
+        """The link's connections would prove nothing: nodes check the other cluster every 10 s, and a client reads
+        the other cluster's table while its own node is slow. So any wait for the link lasts for ever here."""
+        for link in self.links.values():
+            link.is_cut = True
+        self.connect(ttl=PATIENCE, timeout=60 * PATIENCE)
+        within(lambda: [self.use_own_names(n) for n in range(100)], "locks of the own region")
+        self.links["c2"].is_cut = False
         self.clients["c1"].lock("c2/1", wait=60).acquire().release()
-        self.assertGreater(self.links["c2"].connections, before["c2"])
 
     def test_a_cut_link_stops_only_names_of_the_other_region(self):
+        self.connect(ttl=3)
         lost = []
         held = [client.lock(OWN[region] + "held").acquire() for region, client in self.clients.items()]
         far = [client.lock(OWN[OTHER[region]] + "far", wait=60, on_lost=lost.append).acquire()
