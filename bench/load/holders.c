@@ -1,6 +1,6 @@
 /* holders: clients of libfencelock that each want to hold one lock at all times.
  *
- *     holders ENDPOINTS CLIENTS [fast]
+ *     holders ENDPOINTS CLIENTS [strict|fast [TTL_MS]]
  *
  * A client that loses its lock, or fails to get it, asks for a new name, which no earlier session
  * can still hold. Each line of input is answered with the number of locks that are held now, and
@@ -80,20 +80,24 @@ static void start(struct fl_client **clients, size_t n, unsigned long gap_ms)
 
 int main(int argc, char **argv)
 {
+    struct fl_client_options options = {0};
     struct fl_client **clients;
     struct fl_error_info error;
     char line[64];
     size_t n;
 
-    if (argc != 3 && (argc != 4 || strcmp(argv[3], "fast") != 0))
-        fail("usage: holders ENDPOINTS CLIENTS [fast]");
-    if (argc == 4)
+    if (argc < 3 || argc > 5 ||
+        (argc > 3 && strcmp(argv[3], "strict") != 0 && strcmp(argv[3], "fast") != 0))
+        fail("usage: holders ENDPOINTS CLIENTS [strict|fast [TTL_MS]]");
+    if (argc > 3 && strcmp(argv[3], "fast") == 0)
         tier = FL_FAST;
+    if (argc > 4)
+        options.ttl_ms = (uint32_t)strtoul(argv[4], NULL, 10);
     setlinebuf(stdout);
     n = strtoul(argv[2], NULL, 10);
     clients = fl_xcalloc(n + 1, sizeof(struct fl_client *));
     for (size_t i = 0; i < n; i++)
-        if (fl_client_new(argv[1], NULL, &clients[i], &error) != 0)
+        if (fl_client_new(argv[1], &options, &clients[i], &error) != 0)
             fail(error.message);
     while (fgets(line, sizeof line, stdin) != NULL) {
         if (strncmp(line, "start ", strlen("start ")) == 0)

@@ -11,8 +11,7 @@
  *     finish            the same, when the run has ended
  *     stop              the run starts no more locks
  *
- * Exit code 1: a request failed, or a lock or session was lost. 75: a stream broke for lack of a
- * leader, and the fate of its session is unknown. */
+ * Exit code 1: a request failed, or a lock or session was lost. */
 #include "load.h"
 
 #include <inttypes.h>
@@ -83,7 +82,7 @@ static struct run {
 } run;
 
 static struct figures {
-    uint64_t since_us, due, sent, refused, in_time;
+    uint64_t since_us, due, sent, refused, in_time, broken_streams;
     uint64_t late_us; /* the longest time from a planned start to the real one */
     struct fl_histogram acquires, heartbeats;
 } figures;
@@ -113,6 +112,7 @@ static void report(uint64_t until_us)
            ", \"in time\": %" PRIu64 ", \"late ms\": %.3f, ",
            (double)(until_us - figures.since_us) / 1e6, figures.due, figures.sent, figures.refused,
            figures.in_time, (double)figures.late_us / 1e3);
+    printf("\"broken streams\": %" PRIu64 ", ", figures.broken_streams);
     print_latencies("grants", &figures.acquires);
     print_latencies("heartbeats", &figures.heartbeats);
     printf("\"in flight\": %" PRIu64 "}\n", run.n_started - run.n_ended);
@@ -187,6 +187,12 @@ bool load_is_silent(void)
 void load_heartbeat_acknowledged(uint64_t sent_us)
 {
     fl_histogram_record(&figures.heartbeats, fl_monotonic_us() - sent_us);
+}
+
+void load_stream_broke(const char *why)
+{
+    if (figures.broken_streams++ == 0)
+        fprintf(stderr, "load: a stream broke, and its session will be resumed: %s\n", why);
 }
 
 void load_session_ended(const char *why)

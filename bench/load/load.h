@@ -51,6 +51,8 @@ void load_refused(struct load_lock *lock, uint32_t retry_after_ms, struct fl_str
 
 bool load_is_silent(void);
 void load_heartbeat_acknowledged(uint64_t sent_us);
+/* The tier resumes the session. */
+void load_stream_broke(const char *why);
 /* Ends the process, unless the sessions are silent. */
 void load_session_ended(const char *why);
 

@@ -1,10 +1,10 @@
 /* storm: clients of libfencelock that ask for their first lock, AT_ONCE at a time.
  *
- *     storm ENDPOINTS CLIENTS AT_ONCE
+ *     storm ENDPOINTS CLIENTS AT_ONCE [TTL_MS]
  *
  * Creates the clients, and prints the CPU seconds that this took. After a line of input, each
  * client acquires a lock of its own, and tries again if that fails. When all have their locks, or
- * after GIVE_UP_S, it prints the CPU seconds of that, the grants, the failed acquires, and the
+ * after two TTLs, it prints the CPU seconds of that, the grants, the failed acquires, and the
  * seconds until half and until all had a lock. When its input ends, it prints the lost locks. */
 #include <math.h>
 #include <stdio.h>
@@ -16,14 +16,13 @@
 
 #include "base/alloc.h"
 
-#define GIVE_UP_S 20
-
 struct member {
     struct fl_client *client;
     struct fl_lock *_Atomic lock;
 };
 
 static _Atomic unsigned n_requests, n_granted, n_failed;
+static struct fl_client_options options = {.ttl_ms = 10000};
 
 static double seconds(clockid_t clock)
 {
@@ -68,7 +67,7 @@ static void acquire(struct member *member)
 static double await_grants(unsigned n, double began_s)
 {
     while (n_granted < n) {
-        if (seconds(CLOCK_MONOTONIC) > began_s + GIVE_UP_S)
+        if (seconds(CLOCK_MONOTONIC) > began_s + 2 * options.ttl_ms / 1e3)
             return INFINITY;
         usleep(5000);
     }
@@ -97,13 +96,15 @@ int main(int argc, char **argv)
     struct member *members;
     struct fl_error_info error;
 
-    if (argc != 4)
-        fail("usage: storm ENDPOINTS CLIENTS AT_ONCE");
+    if (argc != 4 && argc != 5)
+        fail("usage: storm ENDPOINTS CLIENTS AT_ONCE [TTL_MS]");
+    if (argc == 5)
+        options.ttl_ms = (uint32_t)strtoul(argv[4], NULL, 10);
     setlinebuf(stdout);
     n = (unsigned)strtoul(argv[2], NULL, 10);
     members = fl_xcalloc(n + 1, sizeof *members);
     for (unsigned i = 0; i < n; i++)
-        if (fl_client_new(argv[1], NULL, &members[i].client, &error) != 0)
+        if (fl_client_new(argv[1], &options, &members[i].client, &error) != 0)
             fail(error.message);
     printf("%f\n", seconds(CLOCK_PROCESS_CPUTIME_ID));
     (void)getchar();

@@ -1,9 +1,6 @@
 /* Strict locks: each instance has a session on a stream, and sends a heartbeat every third of its
- * TTL. No session is resumed: a broken stream ends the process. */
-#include <stdio.h>
+ * TTL. If the stream breaks, the instance resumes its session and repeats its open requests. */
 #include <string.h>
-#include <sysexits.h>
-#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
@@ -30,18 +27,19 @@ enum { ERROR_REQUEST_ID = 1, ERROR_CODE = 2, ERROR_MESSAGE = 4, ERROR_RETRY_AFTE
 
 struct strict_lock {
     struct load_lock common;
-    struct fl_list in_unsent;
+    struct fl_list in_instance;
     uint64_t request_id; /* of its acquire and its release, also if they are repeated */
     uint64_t token;      /* 0: not granted */
 };
 
 struct instance {
     struct load_instance common;
-    struct fl_rpc_client_call *stream; /* NULL: before the first acquire */
-    enum { OPENING, OPEN, ENDED } state;
-    struct fl_list unsent; /* locks that wait for the session */
-    struct fl_timer heartbeat;
-    uint64_t seq, sent_us; /* of the last heartbeat */
+    struct fl_rpc_client_call *stream; /* NULL: before the first acquire, or broken */
+    enum { UNUSED, OPENING, OPEN, ENDED } state;
+    char *session_id;          /* owned; NULL: it has no session yet */
+    struct fl_list unanswered; /* its locks; they are sent when a stream has opened */
+    struct fl_timer timer;     /* OPEN: the next heartbeat. OPENING: the next stream */
+    uint64_t seq, sent_us;     /* of the last heartbeat */
 };
 
 /* Locks by fl_hash_mix64() of their request IDs, which is different for each. */
@@ -108,9 +106,17 @@ static void send_release(struct instance *instance, struct strict_lock *lock)
                                                                .release = &release});
 }
 
+static void send_next_step(struct instance *instance, struct strict_lock *lock)
+{
+    if (lock->token == 0)
+        send_acquire(instance, lock);
+    else
+        send_release(instance, lock);
+}
+
 static void send_heartbeat(struct fl_timer *timer, uint64_t now_ms)
 {
-    struct instance *instance = FL_CONTAINER_OF(timer, struct instance, heartbeat);
+    struct instance *instance = FL_CONTAINER_OF(timer, struct instance, timer);
     Fencelock__V1__OpenSessionRequest__Heartbeat heartbeat =
         FENCELOCK__V1__OPEN_SESSION_REQUEST__HEARTBEAT__INIT;
 
@@ -139,10 +145,11 @@ static struct strict_lock *find_lock(uint64_t request_id)
 static struct load_lock *forget_lock(struct strict_lock *lock)
 {
     fl_map_remove(&unanswered, fl_hash_mix64(lock->request_id), lock);
+    fl_list_remove(&lock->in_instance);
     return &lock->common;
 }
 
-static void on_opened(struct instance *instance)
+static void on_opened(struct instance *instance, const char *session_id)
 {
     /* Real clients do not start together, so their heartbeats are spread. */
     uint64_t first_ms = fl_hash_mix64(instance->common.number) % (instance->common.ttl_ms / 3);
@@ -150,13 +157,16 @@ static void on_opened(struct instance *instance)
     if (instance->state != OPENING)
         return; /* again, from a new leader */
     instance->state = OPEN;
-    instance->heartbeat = FL_TIMER_INIT(send_heartbeat);
-    FL_REQUIRE(
-        fl_timer_set(load_loop, &instance->heartbeat, fl_loop_now_ms(load_loop) + first_ms) == 0);
-    FL_LIST_EACH(link, &instance->unsent)
+    if (instance->session_id == NULL)
+        instance->session_id = fl_xstrdup(session_id);
+    else
+        first_ms = 0; /* a resume does not extend the lease */
+    instance->timer = FL_TIMER_INIT(send_heartbeat);
+    FL_REQUIRE(fl_timer_set(load_loop, &instance->timer, fl_loop_now_ms(load_loop) + first_ms) ==
+               0);
+    FL_LIST_EACH(link, &instance->unanswered)
     {
-        fl_list_remove(link);
-        send_acquire(instance, FL_CONTAINER_OF(link, struct strict_lock, in_unsent));
+        send_next_step(instance, FL_CONTAINER_OF(link, struct strict_lock, in_instance));
     }
 }
 
@@ -217,7 +227,7 @@ static void on_response(struct instance *instance, const uint8_t *data, size_t l
     FL_REQUIRE(response != NULL);
     switch (response->message_case) {
     case RESPONSE(OPENED):
-        on_opened(instance);
+        on_opened(instance, response->opened->session_id);
         break;
     case RESPONSE(KEEP_ALIVE_ACK):
         if (response->keep_alive_ack->seq == instance->seq)
@@ -252,33 +262,56 @@ static void on_message(struct fl_rpc_client_call *call, void *ctx, const uint8_t
         on_response(ctx, data, len);
 }
 
+static void open_stream(struct instance *instance);
+
+static void reopen_stream(struct fl_timer *timer, uint64_t now_ms)
+{
+    (void)now_ms;
+    open_stream(FL_CONTAINER_OF(timer, struct instance, timer));
+}
+
 static void on_done(struct fl_rpc_client_call *call, void *ctx, const struct fl_rpc_status *status,
                     bool was_sent)
 {
     const char *why = status->message != NULL ? status->message : "its stream ended";
+    struct instance *instance = ctx;
 
     (void)call, (void)was_sent;
-    if (status->code == FL_RPC_UNAVAILABLE && !load_is_silent()) {
-        fprintf(stderr, "load: a stream broke: %s\n", why);
-        _exit(EX_TEMPFAIL);
+    instance->stream = NULL;
+    fl_timer_clear(load_loop, &instance->timer);
+    if (status->code != FL_RPC_UNAVAILABLE || instance->state == ENDED) {
+        on_ended(instance, why);
+        return;
     }
-    on_ended(ctx, why);
+    load_stream_broke(why);
+    instance->state = OPENING;
+    instance->timer = FL_TIMER_INIT(reopen_stream);
+    FL_REQUIRE(fl_timer_set(load_loop, &instance->timer, fl_loop_now_ms(load_loop) + RETRY_MS) ==
+               0);
 }
 
 /* --- The tier --- */
 
-static void open_session(struct instance *instance)
+static void open_stream(struct instance *instance)
 {
     static const struct fl_rpc_call_handler handler = {.on_message = on_message,
                                                        .on_done = on_done};
     Fencelock__V1__SessionOptions options = FENCELOCK__V1__SESSION_OPTIONS__INIT;
     Fencelock__V1__OpenSessionRequest__Open open = FENCELOCK__V1__OPEN_SESSION_REQUEST__OPEN__INIT;
+    Fencelock__V1__OpenSessionRequest__Resume resume =
+        FENCELOCK__V1__OPEN_SESSION_REQUEST__RESUME__INIT;
 
-    fl_list_init(&instance->unsent);
+    instance->state = OPENING;
     instance->stream =
         fl_rpc_channel_call(instance->common.connection, "/fencelock.v1.LockService/OpenSession", 0,
                             true, &handler, instance);
     FL_REQUIRE(instance->stream != NULL);
+    if (instance->session_id != NULL) {
+        resume.session_id = instance->session_id;
+        send_request(instance, (Fencelock__V1__OpenSessionRequest){.message_case = MESSAGE(RESUME),
+                                                                   .resume = &resume});
+        return;
+    }
     options.client = "load";
     options.has_ttl_ms_case = FENCELOCK__V1__SESSION_OPTIONS__HAS_TTL_MS_TTL_MS;
     options.ttl_ms = instance->common.ttl_ms;
@@ -296,16 +329,15 @@ static void acquire(struct load_lock *common)
     if (lock->request_id == 0)
         lock->request_id = ++last_request_id;
     fl_map_insert(&unanswered, fl_hash_mix64(lock->request_id), lock);
-    if (instance->stream == NULL)
-        open_session(instance);
-    if (instance->state == OPENING)
-        fl_list_append(&instance->unsent, &lock->in_unsent);
-    else if (instance->state == ENDED)
+    if (instance->state == UNUSED) {
+        fl_list_init(&instance->unanswered);
+        open_stream(instance);
+    }
+    fl_list_append(&instance->unanswered, &lock->in_instance);
+    if (instance->state == ENDED)
         load_fail(common->name, "its session has ended");
-    else if (lock->token == 0)
-        send_acquire(instance, lock);
-    else
-        send_release(instance, lock);
+    else if (instance->state == OPEN)
+        send_next_step(instance, lock);
 }
 
 static void *new_connection(const char *servers, struct fl_tls *tls, unsigned number)

@@ -8,6 +8,8 @@ from typing import NamedTuple
 IGNORED_SIGNALS = [stop for stop in (signal.SIGHUP, signal.SIGINT) if signal.getsignal(stop) == signal.SIG_IGN]
 
 BRIEF_S = 0.2  # of a run under --brief
+TTL_MS = 10000  # the default of the clients
+BRIEF_TTL_MS = 60000  # nothing is measured, so a busy machine must end no lease
 
 Play = Callable[[Namespace], None]
 
@@ -19,6 +21,11 @@ class Scenario(NamedTuple):
 
 
 SCENARIOS: dict[str, Scenario] = {}
+
+
+def ttl_ms_of(options: Namespace, measured_ms: int = TTL_MS) -> int:
+    """For sessions that must stay alive."""
+    return max(measured_ms, BRIEF_TTL_MS) if options.brief else measured_ms
 
 
 def scenario(group: str | None, **defaults: object) -> Callable[[Play], Play]:

@@ -8,11 +8,10 @@ import sys
 
 from rig import stolen_seconds
 
-from . import BRIEF_S, SCENARIOS
+from . import BRIEF_S, SCENARIOS, TTL_MS
 from . import (builds, deployment, fast_tier, latency, overload, redis_size, region, scale, small_nodes,  # noqa: F401
                stalls, state, storm, strict_tier, teams)
 from .command import prepare_process, within
-from .generator import StreamBroke
 from .library import NO_RELEASE
 
 GROUPS = ("bench", "scale")
@@ -29,7 +28,7 @@ COUNTS = {
     "waiters": (0, 200, "for one lock"),
     "locks": (1, 2000, "that are held"),
     "rate": (1, 100, "acquires a second by other clients"),
-    "ttl-ms": (1000, 5000, "of the sessions"),
+    "ttl-ms": (1000, TTL_MS, "of the sessions"),
     "times": (1, 2, "a flood has this many times the peak rate"),
     "clients": (1, 20, "in a closed loop, or that wait for one name"),
     "stall-every": (0, 1000, "one in this many syncs of `cloud` stalls; 0: none"),
@@ -111,11 +110,7 @@ def main() -> None:
     for name in chosen(options):
         settings, stolen_before = settings_of(name, options), stolen_seconds()
         print(f"\n{name} {flags(settings)}".rstrip(), SCENARIOS[name].play.__doc__, sep="\n")
-        try:
-            SCENARIOS[name].play(argparse.Namespace(**settings, brief=options.brief))
-        except StreamBroke:
-            print(f"{name} is not measured: the cluster had no leader for too long", file=sys.stderr)
-            sys.exit(os.EX_TEMPFAIL)
+        SCENARIOS[name].play(argparse.Namespace(**settings, brief=options.brief))
         print(f"load average {os.getloadavg()[0]:.1f}; the hypervisor took {stolen_seconds() - stolen_before:.1f} s")
 
 

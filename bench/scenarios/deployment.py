@@ -10,7 +10,7 @@ from typing import Any
 
 from rig.conditions import CLOUD, SSD, ZONES, Conditions
 
-from . import scenario
+from . import scenario, ttl_ms_of
 from .generator import Figures, Load
 from .library import AGAINST, programs_of
 from .pairs import compare_with_release
@@ -30,7 +30,8 @@ OPTIONS = {"seconds": 10, "rounds": 3, "parts": ",".join(PARTS), "clients": 64, 
 def set_up(options: Namespace, conditions: Conditions, certs: Any, part: str, program: str) -> Iterator[Run]:
     in_flight = options.clients if part == "closed" else 1
     with Nodes(program=program, conditions=conditions, certs=certs, has_rules=True) as nodes:
-        load = Load(nodes, options.clients if part == "closed" else CONNECTIONS, through=nodes.leader_first())
+        load = Load(nodes, options.clients if part == "closed" else CONNECTIONS, ttl_ms_of(options),
+                    through=nodes.leader_first())
         run_together(timed(load, in_flight, WARM_UP_S))
         if part == "rate":
             yield open_loop(load, STRICT_RATE, options.seconds)

@@ -1,7 +1,6 @@
 """The clients of a scenario: the load generator (bench/load), and `fencelock bench` for loads through libfencelock."""
 import json
 import math
-import os
 import resource
 import subprocess
 from typing import Any
@@ -22,8 +21,8 @@ Figures = dict[str, Any]  # numbers, and "doubt"
 
 
 def judged(figures: Figures, since: list[Ticks]) -> Figures:
-    """If the machine has disturbed the run, "doubt" says how, and each p99 and p99.9 is NaN."""
-    why = doubt(since, read_ticks())
+    """If the machine or a broken stream has disturbed the run, "doubt" says how, and each p99 and p99.9 is NaN."""
+    why = "a stream broke" if figures.get("broken streams") else doubt(since, read_ticks())
     return {name: math.nan if why and "p99" in name else value for name, value in figures.items()} | {"doubt": why}
 
 
@@ -31,14 +30,10 @@ def p99(figures: Figures) -> str:
     return f"no p99 ({figures['doubt']})" if figures["doubt"] else f"p99 {figures['p99 ms']:.2f} ms"
 
 
-class StreamBroke(Exception):
-    """Nothing is known about the sessions of a generator."""
-
-
 class Load:
     """A generator whose sessions are all open. It ends with its servers. load.c lists its runs and figures."""
 
-    def __init__(self, servers: Nodes | Redis, sessions: int, connections: int | None = None, ttl_ms: int = 10000,
+    def __init__(self, servers: Nodes | Redis, sessions: int, ttl_ms: int, connections: int | None = None,
                  through: list[int] | None = None, program: str = f"{rig.BUILD}/bench/load/load",
                  only_certificate: str | None = None) -> None:
         """`only_certificate`: a directory whose certificate for the first identity serves all connections."""
@@ -88,8 +83,7 @@ class Load:
             raise self.failure() from None
 
     def failure(self) -> BaseException:
-        code = self.process.wait()
-        return StreamBroke() if code == os.EX_TEMPFAIL else SystemExit(f"the load generator failed: exit code {code}")
+        return SystemExit(f"the load generator failed: exit code {self.process.wait()}")
 
     def ask(self, command: str) -> Figures:
         self.send(command)

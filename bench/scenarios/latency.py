@@ -8,7 +8,7 @@ from functools import partial
 import rig
 from rig.conditions import Conditions
 
-from . import scenario
+from . import scenario, ttl_ms_of
 from .generator import Figures, Load
 from .library import AGAINST, THIS_TREE, medians, programs_of
 from .package_load import ALONE, PYTHON_LOCKS, Result, started
@@ -41,7 +41,7 @@ def saturation(options: Namespace) -> None:
     @contextmanager
     def set_up(in_flight: int, program: str) -> Iterator[Run]:
         with Nodes(program=program) as nodes:
-            yield timed(Load(nodes, 4, through=nodes.leader_first()), in_flight, options.seconds)
+            yield timed(Load(nodes, 4, ttl_ms_of(options), through=nodes.leader_first()), in_flight, options.seconds)
 
     counts = [int(part) for part in options.parts.split(",")]
     results = measure(options, {f"{n:,} in flight": partial(set_up, n) for n in counts})
@@ -59,7 +59,7 @@ def connections(options: Namespace) -> None:
     @contextmanager
     def set_up(instances: int, program: str) -> Iterator[Run]:
         with Nodes(program=program) as nodes:
-            load = Load(nodes, instances, through=nodes.leader_first())
+            load = Load(nodes, instances, ttl_ms_of(options), through=nodes.leader_first())
             load.run("closed", options.instances, WARM_UP_IN_FLIGHT)
             yield open_loop(load, STRICT_RATE + FAST_RATE, options.seconds)
 
@@ -70,7 +70,7 @@ def connections(options: Namespace) -> None:
 def sets(options: Namespace) -> None:
     """a set of 8 names against one lock, one at a time; no TLS"""
     with Nodes() as nodes:
-        run = partial(closed_loop, options, Load(nodes, 50), 1)
+        run = partial(closed_loop, options, Load(nodes, 50, ttl_ms_of(options)), 1)
         print_comparison(in_turns(options.rounds, {"set of 8": partial(run, "sets"), "one lock": run}))
 
 

@@ -4,12 +4,12 @@ import statistics
 import time
 from argparse import Namespace
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 
 import rig
 
 from . import scenario
-from .generator import ENDLESS, Figures, Load, StreamBroke, ToolLoad, p99, summary
+from .generator import ENDLESS, Figures, Load, ToolLoad, p99, summary
 from .servers import Nodes
 
 LOUD, QUIET = 32, 8  # clients
@@ -66,25 +66,18 @@ def print_flood(title: str, loud: Figures, quiet: Figures) -> None:
           f"cores: nodes {loud['server cores']:.2f}, generator {loud['generator cores']:.2f}")
 
 
-def goodput(options: Namespace, nodes: Nodes, kind: str, pace: int) -> float | None:
-    """Grants a second that came within a second of their planned time. None: not measured."""
-    try:
-        with ExitStack() as stack:
-            with running_on(LOAD_PROCESSORS):
-                loud, quiet = (Load(nodes, sessions) for sessions in (LOUD, QUIET))
-            for load in loud, quiet:
-                stack.callback(load.process.kill)
-            loud.begin(kind, ENDLESS, pace)
-            quiet.begin(kind if kind in FLOODS else "flood", ENDLESS, QUIET_RATE)
-            for seconds in 0 if options.brief else WARM_UP_S, options.seconds:
-                time.sleep(seconds)
-                figures = loud.report(), quiet.report()
-    except StreamBroke:
-        print("not measured: the cluster had no leader for too long")
-        return None
-    finally:
-        # The locks of killed sessions must not affect the next run.
-        rig.wait_for(lambda: nodes.metric(1, "fencelock_holds") <= options.holders, "the load's sessions to expire")
+def goodput(options: Namespace, nodes: Nodes, kind: str, pace: int) -> float:
+    """Grants a second that came within a second of their planned time."""
+    with running_on(LOAD_PROCESSORS):
+        loud, quiet = (Load(nodes, sessions, options.ttl_ms) for sessions in (LOUD, QUIET))
+    loud.begin(kind, ENDLESS, pace)
+    quiet.begin(kind if kind in FLOODS else "flood", ENDLESS, QUIET_RATE)
+    for seconds in 0 if options.brief else WARM_UP_S, options.seconds:
+        time.sleep(seconds)
+        figures = loud.report(), quiet.report()
+    for load in loud, quiet:
+        load.stop()  # its locks must not affect the next run
+        load.process.kill()
     print_flood(f"{pace:,}/s, {FLOODS[kind]}" if kind in FLOODS else "peak", *figures)
     return share(figures[0]["in time"], figures[0]["seconds"])
 
@@ -96,15 +89,12 @@ def flood(options: Namespace) -> None:
     with cluster(options) as nodes:
         for _ in range(options.rounds):
             peak = goodput(options, nodes, "closed", PEAK_IN_FLIGHT)
-            if peak is None:
-                continue
             for kind in FLOODS:
                 rate = goodput(options, nodes, kind, max(1000, round(options.times * peak)))
-                shares[kind] += [] if rate is None else [share(rate, peak)]
+                shares[kind].append(share(rate, peak))
         for kind, rounds in shares.items():
-            if rounds:
-                print(f"{options.times} times the peak, {FLOODS[kind]}: {statistics.median(rounds):.0%} of the peak "
-                      f"in time, the median of {', '.join(f'{one:.0%}' for one in sorted(rounds))}")
+            print(f"{options.times} times the peak, {FLOODS[kind]}: {statistics.median(rounds):.0%} of the peak "
+                  f"in time, the median of {', '.join(f'{one:.0%}' for one in sorted(rounds))}")
 
 
 @scenario(None, clients=300, seconds=10, holders=20, ttl_ms=10000)

@@ -2,7 +2,7 @@
 from argparse import Namespace
 from functools import partial
 
-from . import scenario
+from . import scenario, ttl_ms_of
 from .fast_tier import idle_cores
 from .generator import Figures, Load
 from .library import THIS_TREE
@@ -22,7 +22,7 @@ def measure(run: Run) -> Figures:
 def redis_size(options: Namespace) -> None:
     """the CPU time of one Redis at several rates and at its peak, and for held fast locks"""
     with certificates(not options.plain, IDENTITIES) as certs, Redis(options.instances, certs) as redis:
-        load = Load(redis, options.instances)
+        load = Load(redis, options.instances, ttl_ms_of(options))
         rates = (round(FAST_RATE * share) for share in SHARES_OF_A_REGION)
         runs = {f"{rate // 2:,} locks/s": open_loop(load, rate, options.seconds) for rate in rates}
         runs["peak"] = timed(load, max(1, options.instances // 4), options.seconds)

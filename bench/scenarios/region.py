@@ -10,7 +10,7 @@ from typing import Any
 from rig.conditions import ZONES, Conditions
 from rig.machine import usable_cores
 
-from . import scenario
+from . import TTL_MS, scenario, ttl_ms_of
 from .generator import Figures, Load
 from .library import AGAINST, DAEMON, GENERATOR, programs_of
 from .pairs import compare_with_release
@@ -20,7 +20,6 @@ from .table import (FAST_RATE, STRICT_RATE, Run, in_turns, open_loop, play_runs,
 
 BOTH_TIERS_CORES = 2.5  # five nodes, Redis, and both generators
 HOLD_IN_FLIGHT = 4096
-TTL_MS = 10000
 SETTLING_S = 10
 REDIS_S = 10  # Redis has no snapshots to wait for
 COSTS = {"operations/s": ",.0f", "p50 ms": ".2f", "p99 ms": ".2f", "CPU us/lock": ".1f", "server cores": ".2f"}
@@ -49,7 +48,8 @@ def settle(nodes: Nodes, run: Run) -> None:
 @contextmanager
 def strict_run(options: Namespace, certs: Any, daemon: str) -> Iterator[tuple[Nodes, Run]]:
     with Nodes(program=daemon, conditions=conditions_of(options), certs=certs, has_rules=True) as nodes:
-        load = Load(nodes, options.instances, ttl_ms=TTL_MS * options.slow_motion, through=nodes.leader_first())
+        load = Load(nodes, options.instances, ttl_ms_of(options, TTL_MS * options.slow_motion),
+                    through=nodes.leader_first())
         if options.held:
             load.run("hold", options.held, HOLD_IN_FLIGHT)
         rate = max(2, STRICT_RATE // options.slow_motion)
@@ -61,7 +61,8 @@ def strict_run(options: Namespace, certs: Any, daemon: str) -> Iterator[tuple[No
 @contextmanager
 def fast_run(options: Namespace, certs: Any, generator: str) -> Iterator[tuple[Redis, Run]]:
     with Redis(options.instances, certs) as redis:
-        yield redis, open_loop(Load(redis, options.instances, program=generator), FAST_RATE, options.seconds)
+        load = Load(redis, options.instances, ttl_ms_of(options), program=generator)
+        yield redis, open_loop(load, FAST_RATE, options.seconds)
 
 
 def with_cpu_per_lock(figures: Figures) -> Figures:
@@ -78,7 +79,7 @@ def measure_nodes(options: Namespace, certs: Any, daemon: str) -> Figures:
         work, wait = (now - then for now, then in zip(nodes.loop_seconds(), loops_before))
         forks_ms = [ms for i, earlier in earlier_forks.items() for ms in nodes.forks_ms(i)[earlier:]]
         own, children = ({i: nodes.cpu_seconds_of(i)[part] - before[i][part] for i in nodes.nodes} for part in (0, 1))
-        if nodes.leader() != leader:
+        if nodes.leader() != leader and not options.brief:
             raise SystemExit("the leader changed during the run: the machine is too busy")
         # These times include the pauses around the run, so only their shares count.
         cores = {i: figures["server cores"] * own[i] / (sum(own.values()) or 1) for i in own}

@@ -4,22 +4,23 @@ import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 import rig
 
-from . import BRIEF_S, scenario
+from . import BRIEF_S, TTL_MS, scenario, ttl_ms_of
 from .generator import ENDLESS, PATIENCE_S, Load, latencies
 from .servers import Nodes
 
-CLUSTER = {"nodes": 5, "ttl_ms": 10000, "through": "follower"}
+CLUSTER = {"nodes": 5, "ttl_ms": TTL_MS, "through": "follower"}
 SETTLE_S = 3
 MEASURED_S_MAX = 20
 WAITS_PER_SECOND = 10000
 IN_FLIGHT = 2000
 QUEUE_REPORT_S = 5
 
-NewLoad = Callable[[int, int], Load]  # of sessions and connections
+NewLoad = Callable[[int, int, int], Load]  # of sessions, their TTL and connections
 
 
 @contextmanager
@@ -30,7 +31,7 @@ def cluster(options: Namespace) -> Iterator[tuple[Nodes, NewLoad, dict[int, str]
         roles = {i: "leader" if i == leader else "follower" for i in nodes.nodes}
         gateway = next((i for i, role in roles.items() if role == options.through), leader)
         roles[gateway] += " with the clients"
-        yield nodes, lambda sessions, connections: Load(nodes, sessions, connections, options.ttl_ms, [gateway]), roles
+        yield nodes, partial(Load, nodes, through=[gateway]), roles
         if nodes.leader() != leader:
             print("the leader changed during the run")
 
@@ -62,7 +63,7 @@ def fill_queue(nodes: Nodes, load: Load, waiters: int) -> Any:
 def stay_idle(options: Namespace) -> None:
     with cluster(options) as (nodes, new_load, roles):
         empty_kb = {i: nodes.resident_kb(i) for i in roles}
-        load = new_load(options.sessions, options.connections)
+        load = new_load(options.sessions, ttl_ms_of(options, options.ttl_ms), options.connections)
         holder = fill_queue(nodes, load, options.waiters) if options.waiters else None
         measured_s = min(options.seconds / 2, MEASURED_S_MAX)
         time.sleep(options.seconds - measured_s)
@@ -96,7 +97,7 @@ def waiters(options: Namespace) -> None:
 def queue(options: Namespace) -> None:
     """one lock, granted to each waiter in turn; latency counts from the last release"""
     with cluster(options) as (nodes, new_load, _):
-        load = new_load(options.sessions, options.connections)
+        load = new_load(options.sessions, ttl_ms_of(options, options.ttl_ms), options.connections)
         holder = fill_queue(nodes, load, max(1, options.waiters))
         left, end = load.report()["in flight"], time.monotonic() + PATIENCE_S
         holder.communicate()
@@ -114,8 +115,8 @@ def expire(options: Namespace, sessions: int, locks: int) -> None:
     """The sessions fall silent, while others send heartbeats, and acquire and release."""
     settle_s = BRIEF_S if options.brief else SETTLE_S
     with cluster(options) as (nodes, new_load, roles):
-        healthy, others = new_load(options.healthy, options.connections), new_load(1, 1)
-        owners = new_load(sessions, options.connections)
+        healthy, others = new_load(options.healthy, options.ttl_ms, options.connections), new_load(1, options.ttl_ms, 1)
+        owners = new_load(sessions, options.ttl_ms, options.connections)
         owners.run("hold", locks, IN_FLIGHT)
         places = {"first": 0, "middle": locks // 2, "last": locks - 1} if sessions == 1 else {}
         waiters = {place: nodes.start_beside("run", owners.name(i), "--wait", "30m", "--", "true")

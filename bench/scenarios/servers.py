@@ -17,6 +17,7 @@ from rig.processes import TICK, stat_of
 LOGIN_DESCRIPTORS = ["prlimit", "--nofile=1024:"]  # the usual limit, which the daemon must raise itself
 IDENTITIES = [f"service-{i:03}" for i in range(150)]
 WRITES = "fencelock_node_write_seconds"
+TOOL_TIMEOUT = "--timeout=120s"
 METRICS_AGE_S = 0.3  # a node publishes its figures five times a second
 
 
@@ -134,6 +135,10 @@ class Nodes(rig.Bed):  # type: ignore[misc]
         if write_us < self.conditions.sync_us[0]:
             raise SystemExit(f"the nodes' disks are not slow: a write of the log took {write_us:.0f} us on average")
 
+    def tool(self, *arguments: object, check: bool = True, **more: Any) -> Any:
+        """A command that must succeed waits for an overloaded cluster."""
+        return super().tool(*arguments, *[TOOL_TIMEOUT] * check, check=check, **more)
+
     def start_beside(self, *arguments: object) -> Any:
         """The tool, with pipes for its input and output."""
         return self.helpers.enter_context(
@@ -141,7 +146,7 @@ class Nodes(rig.Bed):  # type: ignore[misc]
 
     def hold(self, name: str, *options: object) -> Any:
         """A command that holds the lock until its input ends. Its exit code is 0 unless it lost the lock."""
-        holder = self.start_beside("run", name, *options, "--", "sh", "-c", "echo; cat")
+        holder = self.start_beside("run", name, TOOL_TIMEOUT, *options, "--", "sh", "-c", "echo; cat")
         if not holder.stdout.readline():
             raise SystemExit(f"cannot acquire {name}")
         return holder

@@ -14,7 +14,7 @@ import rig
 from rig.holders import Holders
 from rig.quotas import CpuQuota, can_limit_cpu
 
-from . import scenario
+from . import scenario, ttl_ms_of
 from .generator import Figures
 from .handshakes import HandshakeCounter
 from .library import AGAINST, NO_RELEASE, THIS_TREE, libraries, programs_of
@@ -61,16 +61,17 @@ def await_ready(address: str, path: str, certs: Any) -> None:
 
 
 class SmallNodes(Nodes):
-    def __init__(self, certs: Any, daemon: str, library: str, entries: dict[int, list[str]]) -> None:
+    def __init__(self, certs: Any, daemon: str, library: str, ttl_ms: int, entries: dict[int, list[str]]) -> None:
         super().__init__(len(IDS), daemon, has_rules=True, certs=certs)
-        self.library, self.entries = library, entries
+        self.library, self.ttl_ms, self.entries = library, ttl_ms, entries
 
     def client_ports(self) -> list[int]:
         return list(self.grpc_ports.values())
 
     def new_holders(self, size: int) -> Holders:
         environment = rig.environment() | self.certs.environment(IDENTITY)
-        return Holders(self.endpoints(), size, environment | {"LD_PRELOAD": f"{self.library}/libfencelock.so.1"})
+        return Holders(self.endpoints(), size, environment | {"LD_PRELOAD": f"{self.library}/libfencelock.so.1"},
+                       "strict", str(self.ttl_ms))
 
     def signal_all(self, number: int) -> None:
         for node in self.nodes.values():
@@ -144,7 +145,7 @@ def small_nodes(options: Namespace) -> None:
         return
     library = {"this tree": THIS_TREE} if options.against == NO_RELEASE else libraries(options)
     with certificates(True, [IDENTITY]) as certs:
-        starts: dict[str, Start] = {title: partial(SmallNodes, certs, daemon, library[title])
+        starts: dict[str, Start] = {title: partial(SmallNodes, certs, daemon, library[title], ttl_ms_of(options))
                                     for title, daemon in programs_of(options).items()}
         if options.etcd:
             from .small_etcd import SmallEtcd  # only now, because it builds etcd's client

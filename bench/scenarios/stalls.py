@@ -11,7 +11,7 @@ from typing import Any
 import rig
 from rig.conditions import ENDS_WITH_US, PROGRAMS
 
-from . import scenario
+from . import scenario, ttl_ms_of
 from .generator import Figures
 from .library import AGAINST, NO_RELEASE, THIS_TREE, libraries, programs_of
 from .servers import Nodes, certificates
@@ -70,21 +70,23 @@ def await_start(job: Any) -> None:
         raise SystemExit(f"a job did not start: exit code {job.wait()}")
 
 
-def count_survivors(hosts: Hosts, count: int, fault: Fault, seconds: float) -> dict[str, int]:
-    holder_command = hosts.host_command(len(hosts.nodes) + 1, [f"{PROGRAMS}/storm", hosts.endpoints(), "1", "1"])
+def count_survivors(options: Namespace, hosts: Hosts, fault: Fault, seconds: float) -> dict[str, int]:
+    """Each client starts after the last one has its lock. On a busy machine, a crowd's handshakes would time out."""
+    holder_command = hosts.host_command(
+        len(hosts.nodes) + 1, [f"{PROGRAMS}/storm", hosts.endpoints(), "1", "1", str(ttl_ms_of(options))])
     with ExitStack() as stack:
         jobs, holders = [], []
-        for i in range(count):
+        for i in range(options.clients):
+            next_start = time.monotonic() + TTL_S / 3 / options.clients  # gives the heartbeats all phases
             jobs.append(stack.enter_context(
                 hosts.start_tool("run", f"job/{seconds}/{i}", *JOB, stderr=subprocess.DEVNULL, **PIPES)))
             holders.append(stack.enter_context(rig.Process(*holder_command, env=hosts.environment(), **PIPES)))
             print(file=holders[-1].stdin, flush=True)
-            time.sleep(TTL_S / 3 / count)  # gives the heartbeats all phases
-        for job, holder in zip(jobs, holders):
-            await_start(job)
-            holder.stdout.readline()
-            if holder.stdout.readline().split()[1:2] != ["1"]:
+            await_start(jobs[-1])
+            holders[-1].stdout.readline()
+            if holders[-1].stdout.readline().split()[1:2] != ["1"]:
                 raise SystemExit("a holder got no lock")
+            time.sleep(max(0, next_start - time.monotonic()))
         fault(hosts, seconds)
         time.sleep(max(0, TTL_S - seconds) + SETTLE_S)
         for job in jobs:
@@ -100,7 +102,7 @@ def find_longest_stalls(options: Namespace, part: str) -> Figures:
     unharmed, seconds = list(longest), options.seconds
     with certificates(True) as certs, Hosts(nodes, netbox=True, certs=certs) as hosts:
         while unharmed:
-            survivors = count_survivors(hosts, options.clients, fault, seconds)
+            survivors = count_survivors(options, hosts, fault, seconds)
             counts = " and ".join(f"{n} {kind}" for kind, n in survivors.items())
             print(f"  {part}, {seconds:.1f} s: {counts} survived")
             unharmed = [kind for kind in unharmed if survivors[kind] == options.clients]
@@ -128,7 +130,7 @@ def play_restart(options: Namespace, certs: Any, daemon: str, library: str) -> F
     node = Nodes(1, daemon, has_rules=True, certs=certs)
     node.entries = {1: node_cores}
     with node:
-        holders = Clients(node, library, options.instances, CALM_AT_ONCE, client_cores)
+        holders = Clients(node, library, options.instances, CALM_AT_ONCE, client_cores, ttl_ms_of(options))
         holders.acquire_all()
         before_s = rig.cpu_seconds(holders.process.pid)
         node.kill(1)

@@ -17,7 +17,7 @@ RATE = 2000  # operations a second
 
 
 def fill(options: Namespace, nodes: Nodes) -> None:
-    seconds = Load(nodes, options.sessions, ttl_ms=HOUR_MS).run("hold", options.locks, 4096)["seconds"]
+    seconds = Load(nodes, options.sessions, HOUR_MS).run("hold", options.locks, 4096)["seconds"]
     print(f"{options.locks:,} locks acquired in {seconds:.0f} s, {options.locks / seconds:,.0f} a second")
 
 
@@ -30,7 +30,7 @@ def back_up_during(load: ToolLoad, nodes: Nodes, leader: int) -> None:
     backups = 0
     while backups == 0 or load.process.poll() is None:
         path, began = f"{nodes.dir}/backup{backups}", time.monotonic()
-        nodes.tool("backup", path, "--timeout", "120s", ids=[leader])
+        nodes.tool("backup", path, ids=[leader])
         backups, seconds = backups + 1, time.monotonic() - began
     print(f"{backups} backups, the last in {seconds:.1f} s, {os.path.getsize(path) / 2**20:.0f} MiB; "
           f"{last_line(nodes, leader, 'took a snapshot')}; {last_line(nodes, leader, 'event loop blocked')}")
@@ -49,7 +49,7 @@ def add_voter_during(load: ToolLoad, nodes: Nodes, leader: int) -> int:
 
 
 def restart(nodes: Nodes, i: int, leader: int) -> None:
-    index = nodes.statuses(leader)[leader]["applied_index"]
+    index = rig.wait_for(lambda: nodes.statuses(leader).get(leader), "the status of a node")["applied_index"]
     nodes.kill(i)
     began = time.monotonic()
     nodes.start(i)

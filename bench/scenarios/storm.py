@@ -10,7 +10,7 @@ from typing import Any
 import rig
 from rig.conditions import ENDS_WITH_US, PROGRAMS, ZONES, Conditions
 
-from . import scenario
+from . import scenario, ttl_ms_of
 from .generator import Figures
 from .library import AGAINST, NO_RELEASE, THIS_TREE, libraries, programs_of
 from .servers import Nodes, certificates
@@ -27,10 +27,10 @@ CLIENT = {"client, CPU ms": ".2f", "bare client": ".2f", "client / bare": ".2f",
 class Clients:
     """The program bench/load/storm."""
 
-    def __init__(self, nodes: Nodes, library: str, count: int, at_once: int, cores: list[str]) -> None:
+    def __init__(self, nodes: Nodes, library: str, count: int, at_once: int, cores: list[str], ttl_ms: int) -> None:
         environment = rig.environment() | nodes.certs.environment(IDENTITY)
         self.process = nodes.helpers.enter_context(rig.Process(
-            *cores, *ENDS_WITH_US, f"{PROGRAMS}/storm", nodes.endpoints(), count, at_once,
+            *cores, *ENDS_WITH_US, f"{PROGRAMS}/storm", nodes.endpoints(), count, at_once, ttl_ms,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             env=environment | {"LD_PRELOAD": f"{library}/libfencelock.so.1"}))
         self.creation_s, = self.read()
@@ -70,9 +70,9 @@ def bare_handshake(certs: Any) -> tuple[float, float, str]:
     return 1000 * float(client_s), 1000 * float(server_s), group
 
 
-def measure_costs(nodes: Nodes, library: str, count: int, cores: list[str]) -> Figures:
+def measure_costs(nodes: Nodes, library: str, count: int, cores: list[str], ttl_ms: int) -> Figures:
     """The CPU time of a connection with its session and first lock. Few connect at once, so that none has to retry."""
-    clients = Clients(nodes, library, count, CALM_AT_ONCE, cores)
+    clients = Clients(nodes, library, count, CALM_AT_ONCE, cores, ttl_ms)
     before = bare_handshake(nodes.certs)
     nodes_s, loops_s = nodes.cpu_seconds(), nodes.loop_seconds()[0]
     clients_s = clients.acquire_all()
@@ -91,10 +91,10 @@ def play(options: Namespace, certs: Any, daemon: str, library: str) -> Figures:
     nodes = Nodes(options.nodes, daemon, Conditions(sync_us=ZONES.sync_us), has_rules=True, certs=certs)
     nodes.entries = dict.fromkeys(nodes.nodes, node_cores)
     with nodes:
-        costs = measure_costs(nodes, library, min(options.instances, CALM_CLIENTS), storm_cores)
-        holders = Clients(nodes, library, options.holders, CALM_AT_ONCE, node_cores)
+        costs = measure_costs(nodes, library, min(options.instances, CALM_CLIENTS), storm_cores, ttl_ms_of(options))
+        holders = Clients(nodes, library, options.holders, CALM_AT_ONCE, node_cores, ttl_ms_of(options))
         holders.acquire_all()
-        clients = Clients(nodes, library, options.instances, options.instances, storm_cores)
+        clients = Clients(nodes, library, options.instances, options.instances, storm_cores, ttl_ms_of(options))
         _, served, failed, half_s, all_s = clients.acquire()
         time.sleep(options.seconds)  # a lock that the storm has cost may expire only now
         lost = holders.count_lost() + clients.count_lost()

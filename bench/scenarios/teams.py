@@ -11,7 +11,7 @@ from typing import Any
 
 import rig
 
-from . import scenario
+from . import scenario, ttl_ms_of
 from .generator import ENDLESS, Figures, Load
 from .library import AGAINST, programs_of
 from .overload import LOAD_PROCESSORS, NODE_PROCESSORS, PEAK_IN_FLIGHT, WARM_UP_S, running_on, share
@@ -67,8 +67,8 @@ def teams(options: Namespace) -> None:
         with running_on(NODE_PROCESSORS):
             nodes = stack.enter_context(Nodes(3, certs=certs, options=["--config", config]))
         with running_on(LOAD_PROCESSORS):
-            others = Load(nodes, options.sessions)
-            flooder = Load(nodes, FLOOD_SESSIONS, through=nodes.leader_first()[1:],
+            others = Load(nodes, options.sessions, ttl_ms_of(options))
+            flooder = Load(nodes, FLOOD_SESSIONS, ttl_ms_of(options), through=nodes.leader_first()[1:],
                            only_certificate=certificate_of_flooder(certs))
         peak = max(1000, round(measure(options, flooder, "closed", PEAK_IN_FLIGHT)["operations/s"] / 2))
 
@@ -101,7 +101,7 @@ def teams_peak(options: Namespace) -> None:
         for turn in range(options.rounds):
             for title in sorted(programs, reverse=turn % 2 == 1):
                 with Nodes(3, programs[title], certs=certs) as nodes:
-                    load = Load(nodes, options.sessions, through=nodes.leader_first())
+                    load = Load(nodes, options.sessions, ttl_ms_of(options), through=nodes.leader_first())
                     rates[title].append(measure(options, load, "closed", PEAK_IN_FLIGHT)["operations/s"])
                 print(f"{title}: {rates[title][-1]:,.0f} operations/s")
     ours, *others = rates.values()

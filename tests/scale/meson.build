@@ -1,10 +1,13 @@
 # The scenarios of bench/run in small. Nothing is measured: no lock and no session with heartbeats is lost, each waiter
-# is served, and the cluster recovers from overload. There the TTL is long, so that a busy machine ends no lease.
+# is served, and the cluster recovers from overload. Unless sessions must expire, the TTL is long, as under --brief, so
+# that a busy machine ends no lease.
 bench_run = find_program(meson.project_source_root() / 'bench' / 'run')
-overload = ['--seconds', '1', '--holders', '3', '--ttl-ms', '60000']
+long_ttl = ['--ttl-ms', '60000']
+overload = ['--seconds', '1', '--holders', '3', long_ttl]
 foreach name, arguments : {
-    'scale_sessions': ['sessions', '--sessions', '1500', '--connections', '1200', '--seconds', '5', '--waiters', '1000'],
-    'scale_queue': ['queue', '--sessions', '50', '--waiters', '2000'],
+    'scale_sessions': ['sessions', '--sessions', '1500', '--connections', '1200', '--seconds', '5', '--waiters', '1000',
+        long_ttl],
+    'scale_queue': ['queue', '--sessions', '50', '--waiters', '2000', long_ttl],
     'scale_session': ['session', '--locks', '5000'],
     'scale_mass_expiry': ['mass-expiry', '--sessions', '1000', '--connections', '50', '--healthy', '100'],
     'overload_flood': ['flood', '--times', '3', '--rounds', '1', overload],

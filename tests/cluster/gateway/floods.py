@@ -203,7 +203,8 @@ class Sessions:
                     self.assertTrue(prober.is_alive())
                     print(f"{name}: {time.monotonic() - began:.1f} s, {(self.memory() - before) // 1024} MB, "
                           f"/healthz within {max(healthz[seen:]):.2f} s", flush=True)
-                    self.assertIsNone(sessions.poll())
+                    print("report", file=sessions.stdin, flush=True)
+                    self.assertIn('"broken streams": 0,', sessions.stdout.readline())
                     self.assertLess(self.memory() - before, MEMORY_MAX)
                     for s in held or []:
                         s.close()
