@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { launch } from "./launch.mjs";
 
-const PATIENCE = 30000;
+const PATIENCE = 60000; // as in the rig
 const TOOL = process.env.FENCELOCK_TOOL;
 const HOSTILE = "hostile/<img src=x onerror=window.broken=1>&\"'";
 
@@ -72,7 +72,7 @@ async function shoot(page, name) {
 }
 
 const text = (page, selector = "main") => page.locator(selector).innerText();
-const sees = (page, what, selector = "main") => page.locator(selector).getByText(what).first().waitFor({ timeout: PATIENCE });
+const sees = (page, what, selector = "main") => page.locator(selector).getByText(what).first().waitFor();
 
 // Not page.waitForFunction(): the page's Content-Security-Policy forbids eval().
 async function until(condition, what) {
@@ -216,7 +216,7 @@ next prefix * eu
 
 async function allClustersAreShown(page) {
   const clusters = page.locator("section", { hasText: "placement table version 1" });
-  await clusters.waitFor({ timeout: PATIENCE });
+  await clusters.waitFor();
   const told = await clusters.innerText();
   assert.match(told, /this is eu/);
   assert.match(told, /eu\s+\*, us\/all\/ \(shared\)\s+us\s+us\/a b, us\/all\/ \(shared\)/);
@@ -286,9 +286,9 @@ async function aSessionIsEnded(page, sessions) {
   await page.locator("tr", { hasText: "settler-eu-2" }).getByRole("button", { name: "End" }).click();
   await page.getByLabel("Reason").fill("it waits in a circle");
   await page.getByRole("button", { name: "End session" }).click();
-  await page.locator("tr", { hasText: "settler-eu-2" }).waitFor({ state: "detached", timeout: PATIENCE });
+  await page.locator("tr", { hasText: "settler-eu-2" }).waitFor({ state: "detached" });
   assert.equal((await sessions.waits[0]).granted, true);
-  await page.locator("#notices .notice", { hasText: "Possible deadlock" }).waitFor({ state: "detached", timeout: PATIENCE });
+  await page.locator("#notices .notice", { hasText: "Possible deadlock" }).waitFor({ state: "detached" });
 }
 
 async function lostNodesAreReported(page, cluster, own) {
@@ -395,11 +395,24 @@ async function signingIn(desktop, phone) {
 
 // --- The run ---
 
+// The page hides data that is six seconds old, and gives a request eight. A starved browser misses both at every poll,
+// however long a story waits. drill.py tests old data.
+function stopAging() {
+  const now = Date.now();
+  Date.now = () => now;
+  AbortSignal.timeout = () => new AbortController().signal;
+}
+
 async function main() {
   const cluster = await startCluster(), own = cluster.nodes[0], origin = `http://${own.http}`;
   const browser = await launch();
   const complaints = [];
-  const newPage = async (look) => (await browser.newContext(look)).newPage();
+  const newPage = async (look) => {
+    const context = await browser.newContext(look);
+    context.setDefaultTimeout(PATIENCE);
+    await context.addInitScript(stopAging);
+    return context.newPage();
+  };
   const newDesktop = () => newPage({ viewport: { width: 1360, height: 1000 } });
   const newPhone = () => newPage({ viewport: { width: 390, height: 844 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, colorScheme: "dark" });
   const desktop = await newDesktop(), phone = await newPhone();
