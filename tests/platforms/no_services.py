@@ -10,7 +10,7 @@ from machines import Machine, Site, main
 NAMESPACES = "--mount", "--pid", "--uts", "--ipc", "--cgroup"
 ENABLED = """systemctl list-unit-files --no-legend --state=enabled | cut -d' ' -f1
     systemctl --global list-unit-files --no-legend --state=enabled | cut -d' ' -f1
-    find /etc/rc?.d -name 'S*' -printf '%f\\n'"""
+    find /etc/rc?.d -name 'S*' -executable -printf '%f\\n'"""
 RUNNING = "systemctl list-units --no-legend --plain --type=service --state=running,activating,failed | cut -d' ' -f1"
 
 
