@@ -1,9 +1,3 @@
-executable('store_bench', 'store_bench.c',
-    include_directories: src_inc,
-    dependencies: [raft_dep, threads])
-executable('node_throughput', 'node_throughput.c',
-    include_directories: src_inc,
-    dependencies: [node_dep])
 core_bench = executable('core_bench', 'core_bench.c', 'core_rig.c',
     include_directories: src_inc,
     dependencies: [core_dep])

@@ -9,8 +9,8 @@ import sys
 from rig import stolen_seconds
 
 from . import BRIEF_S, SCENARIOS, TTL_MS
-from . import (builds, deployment, fast_tier, latency, overload, redis_size, region, scale, small_nodes,  # noqa: F401
-               stalls, state, storm, strict_tier, teams)
+from . import (builds, deployment, latency, overload, redis_size, region, scale, small_nodes, stalls,  # noqa: F401
+               state, storm, teams)
 from .command import prepare_process, within
 from .library import NO_RELEASE
 
@@ -67,9 +67,6 @@ def read_options() -> argparse.Namespace:
     parser.add_argument("--local", action="store_true", default=None,
                         help="the region on this machine's disk and without distance, not as in `zones`")
     parser.add_argument("--tls", action="store_true", default=None, help="`static` with TLS")
-    parser.add_argument("--etcd", action="store_true", default=None,
-                        help="`small-nodes` also measures etcd: the program that the variable ETCD names, "
-                             "or the one on PATH")
     parser.add_argument("--against", help=f"a commit, a build directory, or `{NO_RELEASE}`")
     parser.add_argument("--daemon", metavar="FILE", help="is measured in place of this tree's fencelockd")
     parser.add_argument("--parts", metavar="LIST", help="only these of the scenario's parts, with commas")

@@ -1,16 +1,12 @@
-"""Finds the programs of this tree and of a release, and runs bench/load/library with the libfencelock of either."""
+"""Finds the programs and the libfencelock of this tree and of a release."""
 import os
-import subprocess
 from argparse import Namespace
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import rig
 from releases import released
-from rig.conditions import ENDS_WITH_US
 from rig.machine import median_of_measured
-
-from .servers import Nodes, Redis
 
 AGAINST = released.commits()[-1]
 NO_RELEASE = "none"
@@ -46,27 +42,6 @@ def programs_of(options: Namespace, program: str = DAEMON) -> dict[str, str]:
     if not os.path.exists(theirs):
         raise SystemExit(f"{options.against} has no {program}: build it")
     return {"this tree": ours, "release": theirs}
-
-
-def start(library: str, servers: Nodes | Redis, *load: object, kind: str | None = None,
-          through: list[int] | None = None) -> "subprocess.Popen[str]":
-    command = [*ENDS_WITH_US, f"{rig.BUILD}/bench/load/library", kind or servers.tier, servers.endpoints(through),
-               *map(str, load)]
-    # Not LD_LIBRARY_PATH, which the program's RPATH would override.
-    return subprocess.Popen(command, env={**os.environ, "LD_PRELOAD": f"{library}/libfencelock.so.1"}, text=True,
-                            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-
-
-def figures(library: str, servers: Nodes | Redis, *load: object) -> list[int]:
-    return finish(start(library, servers, *load))
-
-
-def finish(process: "subprocess.Popen[str]") -> list[int]:
-    with process:
-        output = process.communicate()[0]
-    if process.returncode != 0:
-        raise SystemExit(f"the client failed: exit code {process.returncode}")
-    return [int(word) for word in output.split() if word.isdigit()]
 
 
 def medians(rounds: int, runs: Sequence[Callable[[], Sequence[float]]]) -> list[list[float]]:

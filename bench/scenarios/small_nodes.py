@@ -8,7 +8,7 @@ import time
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Any, Protocol
+from typing import Any
 
 import rig
 from rig.holders import Holders
@@ -28,16 +28,6 @@ STALL_S = 12
 GIVE_UP_S = 90
 CALM_GAP_MS_AT_100M = 30  # between two new clients, where their arrival is not measured
 COLUMNS = {"lost locks": ",.0f", "all hold a lock, s": ".1f", "handshakes per client": ".2f"}
-
-
-class Cluster(Protocol):
-    def client_ports(self) -> list[int]: ...
-    def new_holders(self, size: int) -> Holders: ...
-    def signal_all(self, number: int) -> None: ...
-    def restart(self, i: int) -> None: ...
-
-
-Start = Callable[[dict[int, list[str]]], contextlib.AbstractContextManager[Cluster]]  # gets the entries of the quotas
 
 
 def is_ready(address: str, path: str, certs: Any) -> bool:
@@ -83,6 +73,9 @@ class SmallNodes(Nodes):
         await_ready(self.http[i], "/readyz", self.certs)
 
 
+Start = Callable[[dict[int, list[str]]], SmallNodes]  # gets the entries of the quotas
+
+
 def seconds_until_all_hold(holders: Holders) -> float:
     began = time.monotonic()
     while holders.count().held < holders.size:
@@ -93,29 +86,29 @@ def seconds_until_all_hold(holders: Holders) -> float:
     return time.monotonic() - began
 
 
-def restart_in_turn(cluster: Cluster, _: Holders) -> None:
+def restart_in_turn(cluster: SmallNodes, _: Holders) -> None:
     for i in IDS:
         cluster.restart(i)
         time.sleep(TTL_S if i != IDS[-1] else 0)
 
 
-def stall(cluster: Cluster, _: Holders) -> None:
+def stall(cluster: SmallNodes, _: Holders) -> None:
     """Longer than the TTL, so that a correct client gives up its lock."""
     cluster.signal_all(signal.SIGSTOP)
     time.sleep(STALL_S)
     cluster.signal_all(signal.SIGCONT)
 
 
-def arrive_at_once(_: Cluster, holders: Holders) -> None:
+def arrive_at_once(_: SmallNodes, holders: Holders) -> None:
     holders.start()
 
 
-PARTS: dict[str, Callable[[Cluster, Holders], None]] = {
+PARTS: dict[str, Callable[[SmallNodes, Holders], None]] = {
     "restart": restart_in_turn, "stall": stall, "crowd": arrive_at_once}
 
 
 @contextlib.contextmanager
-def under_quotas(start: Start, millicores: int) -> Iterator[Cluster]:
+def under_quotas(start: Start, millicores: int) -> Iterator[SmallNodes]:
     with contextlib.ExitStack() as stack:
         yield stack.enter_context(start({i: stack.enter_context(CpuQuota(millicores)).entry for i in IDS}))
 
@@ -137,7 +130,7 @@ def play(options: Namespace, start: Start, part: str) -> Figures:
         return dict(zip(COLUMNS, (lost - lost_before, seconds, handshakes.take_count() / options.instances)))
 
 
-@scenario("scale", instances=500, millicores=100, parts=",".join(PARTS), against=AGAINST, daemon=False, etcd=False)
+@scenario("scale", instances=500, millicores=100, parts=",".join(PARTS), against=AGAINST, daemon=False)
 def small_nodes(options: Namespace) -> None:
     """three nodes with a CPU quota and mutual TLS: a rolling restart, a stall of 12 s, and new clients; needs root"""
     if not can_limit_cpu():
@@ -147,9 +140,6 @@ def small_nodes(options: Namespace) -> None:
     with certificates(True, [IDENTITY]) as certs:
         starts: dict[str, Start] = {title: partial(SmallNodes, certs, daemon, library[title], ttl_ms_of(options))
                                     for title, daemon in programs_of(options).items()}
-        if options.etcd:
-            from .small_etcd import SmallEtcd  # only now, because it builds etcd's client
-            starts["etcd"] = partial(SmallEtcd, certs)
         results = {f"{part}: {title}": [play(options, start, part)]
                    for part in options.parts.split(",") for title, start in starts.items()}
         _, server_ms, group = bare_handshake(certs)

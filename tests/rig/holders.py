@@ -14,9 +14,8 @@ class Count(NamedTuple):
 
 
 class Holders(Process):
-    def __init__(self, endpoints: str, size: int, env: Mapping[str, str], *more: str,
-                 program: str = f"{PROGRAMS}/holders") -> None:
-        super().__init__(*ENDS_WITH_US, program, endpoints, size, *more, env=env,
+    def __init__(self, endpoints: str, size: int, env: Mapping[str, str], *more: str) -> None:
+        super().__init__(*ENDS_WITH_US, f"{PROGRAMS}/holders", endpoints, size, *more, env=env,
                          stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.size = size
 
