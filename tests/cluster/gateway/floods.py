@@ -135,12 +135,11 @@ class Sessions:
 
     def hold(self, port, data, n):
         """Connections that stay open, and send no more than this."""
-        held = [self.speak(port) if data and not data.startswith(b"\x16") else self.connect(port) for _ in range(n)]
-        try:
-            for s in held:
-                s.sendall(data)
-        except OSError:  # it was evicted
-            pass
+        held = []
+        for _ in range(n):  # each sends at once: the time for a first message may end before the last handshake
+            held.append(self.speak(port) if data and not data.startswith(b"\x16") else self.connect(port))
+            with contextlib.suppress(OSError):  # it was evicted
+                held[-1].sendall(data)
         return held
 
     def use_up_descriptors(self):
