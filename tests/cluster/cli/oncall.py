@@ -216,6 +216,25 @@ class StuckJobs(Case):
         wait_for(lambda: marks() == {"one": True, "two": False}, "the two waiters")
         self.assertRegex(self.bed.tool("waits").stdout, "one +waits for itself")
 
+    def test_a_waiter_that_others_can_let_in_does_not_wait_for_itself(self):
+        def waiters():
+            return [(r["name"], r["waits_for_itself"]) for r in self.bed.json("waits")["requests"]
+                    if r["state"] == "waits"]
+
+        self.start(1)
+        one, two = self.hold("one", "a"), self.hold("two", "b")
+        for session in one, two:
+            self.stub.Acquire(session_id=session, name="pool", mode="COUNTED", limit=2)
+        self.stub.Acquire(name="leased", lease_ms=600000)
+        self.queue(one, "pool", mode="COUNTED", limit=2)  # it has the other permit
+        self.queue(self.hold("three"), "a")  # so that the hold of "a" is listed
+        self.queue(one, "b")  # its hold has another name
+        self.queue(one, "b")  # its earlier request is no hold
+        self.queue("", "leased", lease_ms=600000)  # neither lease has a session
+        wait_for(lambda: len(waiters()) == 5, "the five waiters")
+        self.assertCountEqual(waiters(), [(name, False) for name in ("a", "b", "b", "leased", "pool")])
+        self.assertNotIn("itself", self.bed.tool("waits").stdout)
+
     def test_a_deadlock_is_ended_with_an_id_from_a_narrow_terminal(self):
         self.start(1)
         one, two = self.hold("one", "a"), self.hold("two", "b")

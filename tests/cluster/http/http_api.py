@@ -390,6 +390,22 @@ class Http(unittest.TestCase):
             self.assertEqual(last, counts, family.name)
             self.assertEqual(set(buckets.values()), {"+Inf"} if buckets else set())
 
+    def test_the_sum_of_a_histogram_is_in_seconds_like_its_buckets(self):
+        """Only of the gateway: a node's thread may be between a bucket and the sum when we read them."""
+        self.call("LockService/Acquire", {"session_id": self.open(), "name": "summed"})
+        bounds = [us / 1e6 for us in self.ask("GET", "/v1/Monitor")[1]["bounds_us"]] + [float("inf")]
+        samples = self.samples(1)
+        sums = {key: value for key, value in samples.items() if re.fullmatch("fencelock_gateway_.*_sum", key[0])}
+        self.assertTrue(any(sums.values()))
+        for (name, *labels), total in sums.items():
+            least = most = below = 0
+            for low, high in zip([0] + bounds, bounds):
+                le = ("le", f"{high:.15g}".replace("inf", "+Inf"))
+                up_to = samples[(name.removesuffix("sum") + "bucket", *sorted([*labels, le]))]
+                if up_to > below:
+                    least, most, below = least + (up_to - below) * low, most + (up_to - below) * high, up_to
+            self.assertTrue(least - 1e-7 <= total <= most + 1e-7, (name, labels, least, total, most))
+
     def test_many_names_make_no_series(self):
         """C78: nor does a name break the format."""
         leader, session = self.cluster.leader(), self.open()

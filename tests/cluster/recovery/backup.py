@@ -102,6 +102,16 @@ class Backups(unittest.TestCase):
         self.assertIn("nothing was changed", done.stderr)
         bed.__exit__()
 
+    def test_a_check_says_what_the_backup_holds(self):
+        with Bed(nodes=1) as bed:
+            stub = bed.lock(1)
+            for own in "a", "b":
+                session = stub.create_session(600000, own)
+                for name in own, "common":
+                    stub.Acquire(session_id=session, name=name, mode="SHARED")
+            path, _ = backup(bed)
+        self.assertIn(", 2 sessions, 3 names, 4 holds,", run(DAEMON, "--check-backup", path).stdout)
+
     def test_a_restored_node_logs_the_new_id(self):
         with Bed(nodes=1) as bed:
             path, _ = backup(bed)

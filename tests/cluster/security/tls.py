@@ -221,6 +221,13 @@ class Cert(unittest.TestCase):
         self.assertEqual((new["subjectAltName"], self.certs.read("n1.key")), (old["subjectAltName"], key))
         self.assertNotEqual((new["serialNumber"], new["notAfter"]), (old["serialNumber"], old["notAfter"]))
 
+    def test_a_clock_that_is_five_minutes_behind_accepts_a_new_certificate(self):
+        for args, made in ((["n1"], ["ca", "n1"]), (["n1", "--renew"], ["n1"]), (["ca", "--renew"], ["ca"])):
+            self.assertEqual(self.run_tool(*args).returncode, 0)
+            for name in made:
+                valid_from = ssl._ssl._test_decode_cert(self.certs.path(name, ".crt"))["notBefore"]
+                self.assertLessEqual(ssl.cert_time_to_seconds(valid_from), time.time() - 300, (args, name))
+
     def test_a_renewal_can_have_other_hosts(self):
         cert, _ = self.certs.make("n1", hosts=["10.0.0.1"])
         self.certs.make("n1", hosts=["10.0.0.9"], renew=True)

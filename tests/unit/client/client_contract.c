@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -182,6 +183,53 @@ TEST(a_watch_says_when_it_has_missed_events)
     fl_cancel(client, NULL);
     expect_answer(FL_E_CLOSED);
     fl_client_free(client);
+}
+
+static char grants[128];
+
+static bool note_grant(void *ctx, const struct fl_watch_event *event)
+{
+    size_t len = strlen(grants);
+
+    (void)ctx;
+    if (event->kind != FL_WATCH_GRANTED)
+        return true;
+    snprintf(grants + len, sizeof grants - len, "%s%u%s", len != 0 ? " " : "",
+             (unsigned)event->index, event->name);
+    return strcmp(event->name, "z") != 0;
+}
+
+/* The grants that a watch delivers, up to "z". See fake.watch_script. */
+static const char *grants_of(const char *const *script)
+{
+    open_client(false);
+    grants[0] = '\0';
+    fake.watch_script = script;
+    assert_int_equal(fl_watch(client, "", true, note_grant, NULL, NULL), 0);
+    fl_client_free(client);
+    return grants;
+}
+#define GRANTS_OF(...) grants_of((const char *const[]){__VA_ARGS__, NULL})
+
+TEST(a_resumed_watch_repeats_no_event)
+{
+    assert_string_equal(GRANTS_OF("1 2a 3b 3c", "2a 3b 3c 4z"), "2a 3b 3c 4z");
+}
+
+TEST(a_watch_that_broke_within_an_entry_gets_the_rest_of_it)
+{
+    assert_string_equal(GRANTS_OF("1 2a", "2a 2b", "2a 2b 2c 3z"), "2a 2b 2c 3z");
+}
+
+TEST(a_watch_may_break_again_while_the_server_repeats_events)
+{
+    assert_string_equal(GRANTS_OF("1 2a 2b", "2a", "2a 2b 2c 3z"), "2a 2b 2c 3z");
+}
+
+/* The list of present holders has already covered these grants. */
+TEST(a_resumed_watch_skips_the_entry_at_which_it_had_caught_up)
+{
+    assert_string_equal(GRANTS_OF("2", "2a 2b 3c 4z"), "3c 4z");
 }
 
 TEST(a_paused_watch_reads_no_further)

@@ -1,7 +1,10 @@
-/* The time that libfencelock gives to Redis and to a slow credential file. The linker replaces the
- * clock, and the fast tier by one that grants and releases at once. */
+/* The time that libfencelock gives to Redis and to a slow credential file, and which credential it
+ * uses. The linker replaces the clock, and the fast tier by one that grants and releases at once.
+ */
 #include "../test.h"
 
+#include <stdio.h>
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -147,4 +150,66 @@ TEST(an_old_refusal_takes_no_time_from_the_next_rotation)
     assert_true(fl_credential_is_pending(&source, 15000));
     assert_true(fl_credential_is_pending(&source, 16999));
     assert_false(fl_credential_is_pending(&source, 17000));
+}
+
+/* The four places of a credential. Each has another secret. */
+enum { OPTION = 1, OPTION_FILE = 2, VARIABLE = 4, VARIABLE_FILE = 8 };
+
+static void write_secret(char *template, const char *secret)
+{
+    int fd = mkstemp(template);
+
+    assert_true(fd >= 0);
+    assert_int_equal(write(fd, secret, strlen(secret)), strlen(secret));
+    close(fd);
+}
+
+static void set_variable(const char *name, const char *value)
+{
+    assert_int_equal(value != NULL ? setenv(name, value, 1) : unsetenv(name), 0);
+}
+
+static const char *header_with(unsigned places)
+{
+    static char header[64];
+    char option_path[] = "/tmp/fl-secret-XXXXXX", variable_path[] = "/tmp/fl-secret-XXXXXX";
+    const struct fl_client_options options = {.credential = places & OPTION ? "option" : NULL,
+                                              .credential_file =
+                                                  places & OPTION_FILE ? option_path : NULL};
+    struct fl_credential_source source = {0};
+    struct fl_error_info error;
+    int r;
+
+    write_secret(option_path, "option-file");
+    write_secret(variable_path, "variable-file");
+    set_variable("FENCELOCK_CREDENTIAL", places & VARIABLE ? "variable" : NULL);
+    set_variable("FENCELOCK_CREDENTIAL_FILE", places & VARIABLE_FILE ? variable_path : NULL);
+    r = fl_credential_init(&source, &options, &error);
+    snprintf(header, sizeof header, "%s", source.header != NULL ? source.header : "none");
+    fl_credential_deinit(&source);
+    set_variable("FENCELOCK_CREDENTIAL", NULL);
+    set_variable("FENCELOCK_CREDENTIAL_FILE", NULL);
+    unlink(option_path);
+    unlink(variable_path);
+    assert_int_equal(r, FL_OK);
+    return header;
+}
+
+TEST(a_credential_in_the_options_overrides_the_environment)
+{
+    const unsigned environments[] = {0, VARIABLE, VARIABLE_FILE, VARIABLE | VARIABLE_FILE};
+
+    for (size_t i = 0; i < sizeof environments / sizeof environments[0]; i++) {
+        assert_string_equal(header_with(OPTION | environments[i]), "Bearer option");
+        assert_string_equal(header_with(OPTION_FILE | environments[i]), "Bearer option-file");
+        assert_string_equal(header_with(OPTION | OPTION_FILE | environments[i]), "Bearer option");
+    }
+}
+
+TEST(without_options_the_credential_comes_from_the_environment)
+{
+    assert_string_equal(header_with(0), "none");
+    assert_string_equal(header_with(VARIABLE), "Bearer variable");
+    assert_string_equal(header_with(VARIABLE_FILE), "Bearer variable-file");
+    assert_string_equal(header_with(VARIABLE | VARIABLE_FILE), "Bearer variable");
 }

@@ -334,6 +334,32 @@ static void begin_watch(struct fl_rpc_client_call *call, const char *name)
                  fl_loop_now_ms(call->channel->loop) + fake.watch_ms);
 }
 
+static void play_watch_script(struct fl_rpc_client_call *call, const uint8_t *message, size_t len)
+{
+    Fencelock__V1__WatchRequest *request = fencelock__v1__watch_request__unpack(NULL, len, message);
+    const char *const *script = fake.watch_script;
+
+    for (const char *at = script[0]; *at != '\0'; at += *at == ' ') {
+        Fencelock__V1__WatchResponse response = FENCELOCK__V1__WATCH_RESPONSE__INIT;
+        char name[2] = "", *end;
+
+        response.index = strtoull(at, &end, 10);
+        at = end;
+        if (*at != ' ' && *at != '\0')
+            name[0] = *at++;
+        response.name = name;
+        response.kind = name[0] != '\0' ? FENCELOCK__V1__WATCH_RESPONSE__KIND__GRANTED
+                                        : FENCELOCK__V1__WATCH_RESPONSE__KIND__CAUGHT_UP;
+        if (response.index >= request->from_index)
+            answer_with(call, &response.base);
+    }
+    fencelock__v1__watch_request__free_unpacked(request, NULL);
+    if (script[1] != NULL) {
+        fake.watch_script = script + 1;
+        end_later(call, FL_RPC_UNAVAILABLE, NULL);
+    }
+}
+
 static void handle(struct fl_rpc_client_call *call,
                    const Fencelock__V1__OpenSessionRequest *request)
 {
@@ -486,6 +512,8 @@ static void answer_unary(struct fl_rpc_client_call *call, const uint8_t *message
         answer_extension(call);
     else if (strstr(call->path, "List") != NULL)
         answer_list(call, message, len);
+    else if (strstr(call->path, "Watch") != NULL && fake.watch_script != NULL)
+        play_watch_script(call, message, len);
     else if (strstr(call->path, "Watch") != NULL)
         begin_watch(call, name);
     else if (is_home(call, name))

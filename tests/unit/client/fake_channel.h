@@ -38,6 +38,10 @@ struct fake {
     atomic_uint told;            /* messages that calls have heard */
     atomic_uint unpauses;        /* of calls, whether or not they were paused */
     atomic_int heartbeats, opened, resumed, closed, unary_calls, table_reads, withdrawals;
+    /* What the server has for each call of a watch; NULL ends the list. In "7 8a", 7 is CAUGHT_UP
+     * at that index, and 8a is a grant of "a" at index 8. Events before the call's from_index are
+     * left out. Each call but the last then breaks. */
+    const char *const *_Atomic watch_script;
 };
 extern struct fake fake;
 

@@ -211,6 +211,54 @@ TEST_WITH(a_valid_backup_is_read_back, struct world *w)
     fl_backup_close(backup);
 }
 
+/* No two fields are equal, so none can stand in for another. */
+TEST_WITH(each_field_of_the_header_is_read_back, struct world *w)
+{
+    static const char members[] = "3=three:3363", state[] = "the state";
+    const struct fl_backup_head written = {.cluster_id = "0123456789abcde",
+                                           .group_id = 101,
+                                           .node_id = 102,
+                                           .index = 103,
+                                           .term = 104,
+                                           .made_at_ms = MADE_AT_MS,
+                                           .token = UINT64_C(1) << 50,
+                                           .sessions = 105,
+                                           .names = 106,
+                                           .holds = 107,
+                                           .size = sizeof state,
+                                           .instance = UINT64_MAX - 1};
+    const struct fl_backup_head *head;
+    struct fl_buf file = FL_BUF_INIT;
+    uint8_t bytes[FL_BACKUP_HEAD_SIZE];
+    struct fl_backup *backup;
+    char why[512];
+
+    fl_backup_head_encode(&written, bytes);
+    fl_buf_put(&file, bytes, sizeof bytes);
+    fl_backup_put_chunk(&file, fl_backup_seed(bytes), file.len, members, sizeof members - 1);
+    fl_backup_put_chunk(&file, fl_backup_seed(bytes), file.len, state, sizeof state);
+    fl_backup_put_end(&file, fl_backup_seed(bytes), file.len, sizeof state);
+    write_file(w, file.data, file.len);
+    fl_buf_deinit(&file);
+
+    assert_int_equal(fl_backup_open(w->path, &backup, why), FL_OK);
+    head = fl_backup_head(backup);
+    assert_memory_equal(head->cluster_id, written.cluster_id, sizeof written.cluster_id);
+    assert_int_equal(head->group_id, written.group_id);
+    assert_int_equal(head->node_id, written.node_id);
+    assert_int_equal(head->index, written.index);
+    assert_int_equal(head->term, written.term);
+    assert_int_equal(head->made_at_ms, written.made_at_ms);
+    assert_int_equal(head->token, written.token);
+    assert_int_equal(head->sessions, written.sessions);
+    assert_int_equal(head->names, written.names);
+    assert_int_equal(head->holds, written.holds);
+    assert_int_equal(head->size, written.size);
+    assert_int_equal(head->instance, written.instance);
+    assert_string_equal(fl_backup_members(backup), members);
+    fl_backup_close(backup);
+}
+
 /* Changes every bit, tries every length, and exchanges chunks. */
 TEST_WITH(damage_is_detected_before_anything_changes, struct world *w)
 {
