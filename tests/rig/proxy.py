@@ -55,12 +55,15 @@ class Proxy:
             except OSError:
                 return
             self.connections += 1
+            pairs = self.pairs
             try:
                 pair = client, self.connect()
             except OSError:
                 client.close()
                 continue
-            self.pairs.append(pair)
+            pairs.append(pair)
+            if pairs is not self.pairs:  # disconnect() came in between, and the target may be an old one
+                end(pair)
             for source, sink in pair, reversed(pair):
                 threading.Thread(target=self.pump, args=(pair, source, sink), daemon=True).start()
 
