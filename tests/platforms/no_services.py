@@ -23,8 +23,9 @@ class NoServices(unittest.TestCase):
         self.machine.boot()
 
     def call(self, *command, code=0):
-        return run("nsenter", f"--target={self.machine.init}", *NAMESPACES, "env", "-i", "DEBIAN_FRONTEND=noninteractive",
-                   "PATH=/usr/sbin:/usr/bin:/sbin:/bin", *command, code=code, timeout=None)
+        return run("nsenter", f"--target={self.machine.init}", *NAMESPACES, "env", "-i",
+                   "DEBIAN_FRONTEND=noninteractive", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", *command,
+                   code=code, timeout=None)
 
     def install(self, package):
         self.call("apt-get", "install", "-qy", "--no-install-recommends", package)
