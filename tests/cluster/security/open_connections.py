@@ -69,6 +69,15 @@ class Pki:
                    self.intermediate.revocations(*by_intermediate), self.other_root.revocations(*by_other_root))
 
 
+def has_access_after(ending, stub):
+    """On a busy machine, an election can end a long call. The connection stays, so another call shows its access."""
+    trailers = dict(ending.trailing_metadata() or ()) if ending else {}
+    if trailers.get("fencelock-reason") not in ("NO_LEADER", "WATCH_INTERRUPTED"):
+        return False
+    code, reason, _ = error_of(lambda: stub.Describe(name="L", timeout=PATIENCE))
+    return None if reason == "NO_LEADER" else code == grpc.StatusCode.OK
+
+
 class Cluster(contextlib.ExitStack):
     """Each method that opens a connection returns a function that says whether that connection still has access."""
 
@@ -105,20 +114,21 @@ class Cluster(contextlib.ExitStack):
             while isinstance(answer := stream.heard.get(timeout=PATIENCE), lock_pb2.OpenSessionResponse):
                 if answer.WhichOneof("message") in ("acquired", "error"):
                     return answer.acquired.response.granted
-            return False
+            stream.heard.put(answer)  # for the next check
+            return has_access_after(answer, stub)
         return has_access
 
     def watch(self, node, who, secret):
-        events = self.stub(self.bed.endpoints([node]), who, secret).watch(None, name="watched")
-        has_ended = threading.Event()
+        stub, endings = self.stub(self.bed.endpoints([node]), who, secret), []
+        events = stub.watch(None, name="watched")
         next(events)
 
         def listen():
             with contextlib.suppress(grpc.RpcError):
                 list(events)
-            has_ended.set()
+            endings.append(events)
         threading.Thread(target=listen, daemon=True).start()
-        return lambda: not has_ended.is_set()
+        return lambda: not endings or has_access_after(endings[0], stub)
 
     def json(self, node, who, secret):
         context = ssl.create_default_context(cafile=self.pki.old_ca)
