@@ -196,8 +196,9 @@ def a_repeated_release_reports_only_real_losses(s):
 
 @scenario
 def a_fast_lock_has_one_timeout_to_find_its_servers_and_to_acquire(s):
-    client = s.client(endpoints=s.service.dead_endpoints, timeout=4000)
-    longer = s.client(endpoints=s.service.dead_endpoints, timeout=5300)
+    # The search takes half a timeout, so a whole one after it would end at 24 s. The right answer has 6 s to spare.
+    client = s.client(endpoints=s.service.dead_endpoints, timeout=16000)
+    longer = s.client(endpoints=s.service.dead_endpoints, timeout=22000)
     fast = s.acquire(client, fast=1)
     s.acquire(longer).fails("Unavailable")
     assert not fast.queue("answer").empty()
