@@ -67,6 +67,10 @@ class Moves(unittest.TestCase):
                 time.sleep(0.5)  # clients meet clusters with different tables
             self.cluster.tool("placement", "sync", check=True)
             table = self.table()
+            if not is_open and "\nnext " in table:  # the killed command's first write was still on its way
+                is_open = True
+                self.cluster.tool("placement", "sync", check=True)
+                table = self.table()
             self.assertNotIn("\nnext ", table)
             has_moved = f"\nprefix * {home}\n" in table
             self.assertTrue(has_moved or not is_open, table)
