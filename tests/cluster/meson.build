@@ -162,6 +162,9 @@ foreach path, spec : cluster_tests
         suite: 'cluster', timeout: 300 + 5 * spec[0], priority: spec[0])
 endforeach
 
+# These count the locks that are lost while TLS clients reconnect, which a shortage of CPU would raise.
+need_idle_machine = ['certificate_rotation', 'small_servers']
+
 # With a command of their own: that command, its seconds, what else it needs, and more suites.
 foreach name, spec : {
     'history': [files('torture/history_test.py'), 1, [], 'tooling'],
@@ -204,7 +207,8 @@ foreach name, spec : {
         args: spec[0],
         env: rig_environment,
         depends: [fencelock_tool, fencelockd, spec[2]],
-        suite: ['cluster', spec[3]], timeout: 300 + 5 * spec[1], priority: spec[1])
+        suite: ['cluster', spec[3]], timeout: 300 + 5 * spec[1], priority: spec[1],
+        is_parallel: name not in need_idle_machine)
 endforeach
 
 test('bench_stalls', bench_run, args: ['--brief', '--against=none', 'stalls', 'restart', 'jobs'],
