@@ -162,8 +162,8 @@ foreach path, spec : cluster_tests
         suite: 'cluster', timeout: 300 + 5 * spec[0], priority: spec[0])
 endforeach
 
-# These count the locks that are lost while TLS clients reconnect, which a shortage of CPU would raise.
-need_idle_machine = ['certificate_rotation', 'small_servers']
+# In these, many TLS handshakes or thousands of kills must be over before a lease ends.
+need_idle_machine = ['certificate_rotation', 'endings_of_crowds', 'small_servers']
 
 # With a command of their own: that command, its seconds, what else it needs, and more suites.
 foreach name, spec : {

@@ -22,6 +22,8 @@
 #define NOTED_MAX (256 * 1024)
 /* The time limit of one call: processes may end as fast as they are reaped. */
 #define REAP_MS 20
+/* Only a tree that keeps growing takes this long to walk, even with a tenth of a core. */
+#define LAST_WALK_MS 60000
 
 /* ---- The end ---- */
 
@@ -61,7 +63,7 @@ struct walk {
     uint64_t until_ms; /* the tree may grow during the walk */
     struct descendants *descendants;
     struct roster *roster;
-    bool suspends; /* each process that it notes */
+    int signal; /* for each process that it notes; 0: none */
     char *text;
     size_t size;
 };
@@ -239,22 +241,24 @@ static void visit_to_note(struct walk *walk, pid_t parent, pid_t child)
         return;
     roster->bits[child % PIDS_MAX / 8] |= (uint8_t)(1u << child % 8);
     roster->pids[roster->n++] = child;
-    if (walk->suspends)
-        signal_noted(roster, child, SIGSTOP);
+    if (walk->signal != 0)
+        signal_noted(roster, child, walk->signal);
 }
 
 /* Level by level. The second round finds processes that became our own children because their
- * parent exited during the first. */
-static const struct roster *note_tree(bool suspends, uint64_t until_ms)
+ * parent exited during the first. SIGKILL makes more parents exit, so its rounds go on until one
+ * finds no new process. */
+static const struct roster *note_tree(int signal, uint64_t until_ms)
 {
     static struct roster roster; /* a stop must not depend on an allocation */
     struct walk walk = {
-        .visit = visit_to_note, .until_ms = until_ms, .roster = &roster, .suspends = suspends};
-    size_t next = 0;
+        .visit = visit_to_note, .until_ms = until_ms, .roster = &roster, .signal = signal};
+    size_t next = 0, n_before = 0;
 
     roster.n = 0;
     memset(roster.bits, 0, sizeof roster.bits);
-    for (int round = 0; round < 2; round++) {
+    for (int round = 0; round < 2 || (signal == SIGKILL && roster.n > n_before); round++) {
+        n_before = roster.n;
         walk_below(&walk, getpid(), 1);
         while (next < roster.n && fl_boot_ms() < until_ms)
             walk_below(&walk, roster.pids[next++], 1);
@@ -273,7 +277,7 @@ void descendants_signal(int signal, uint64_t until_ms)
 
     if (now_ms >= until_ms)
         return;
-    roster = note_tree(false, now_ms + (until_ms - now_ms) / 2); /* leaves time for the signals */
+    roster = note_tree(0, now_ms + (until_ms - now_ms) / 2); /* leaves time for the signals */
     for (size_t i = 0; i < roster->n && fl_boot_ms() < until_ms; i++)
         signal_noted(roster, roster->pids[i], signal);
 }
@@ -288,7 +292,7 @@ void descendants_signal_every(int signal, uint64_t until_ms)
 
     if (now_ms >= until_ms)
         return;
-    roster = note_tree(true, now_ms + (until_ms - now_ms) / 4);
+    roster = note_tree(SIGSTOP, now_ms + (until_ms - now_ms) / 4);
     for (size_t i = roster->n; i-- > 0;) {
         signal_noted(roster, roster->pids[i], signal);
         signal_noted(roster, roster->pids[i], SIGCONT);
@@ -325,6 +329,12 @@ bool descendants_kill(struct descendants *d, uint64_t for_ms)
             usleep(200);
     }
     return true;
+}
+
+/* Each process is killed before its children are listed, so it cannot start another one. */
+void descendants_give_up(void)
+{
+    note_tree(SIGKILL, fl_boot_ms() + LAST_WALK_MS);
 }
 
 /* ---- Listing ---- */

@@ -31,6 +31,9 @@ void descendants_signal(int signal, uint64_t until_ms);
 void descendants_signal_every(int signal, uint64_t until_ms);
 /* Kills all for at most `for_ms`. True: no descendant is left. */
 bool descendants_kill(struct descendants *d, uint64_t for_ms);
+/* Sends SIGKILL to each descendant, and does not wait for their end. Call it before an exit that
+ * leaves descendants: with little CPU time, descendants_kill() may not have reached them all. */
+void descendants_give_up(void);
 /* "sleep (812), sudo (813), ...". Returns `out`. */
 const char *descendants_list(char *out, size_t size);
 

@@ -115,9 +115,11 @@ static int kill_command_tree(const struct main_process *process)
     cli_error("the process that renews the lock was killed: also killing the command and all "
               "processes that it started");
     for (uint64_t for_ms = 1000; !descendants_kill(&d, for_ms); for_ms = 20) {
-        if (fl_boot_ms() >= until_ms)
+        if (fl_boot_ms() >= until_ms) {
+            descendants_give_up();
             return cli_error("cannot kill %s: still running after the lease on %s expired",
                              descendants_list(list, sizeof list), process->options->name);
+        }
         usleep(200000);
     }
     close_session(process);

@@ -674,6 +674,8 @@ static void kill_all(struct supervisor *s)
     s->have_all_ended = descendants_kill(&s->descendants, KILL_TURN_MS);
     if (s->have_all_ended || fl_boot_ms() < s->kill_at_ms + KILL_PATIENCE_MS)
         return;
+    if (is_over)
+        descendants_give_up();
     if (!s->has_reported_stuck || is_over)
         report_stuck(s, is_over);
     s->has_reported_stuck = true;

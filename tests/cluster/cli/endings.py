@@ -1,5 +1,6 @@
 """How a command of `fencelock run` ends: who gets which signal, what `--leftovers leave` leaves, and that no zombie
 stays behind. Each test's name is the promise."""
+import contextlib
 import os
 import pathlib
 import signal
@@ -9,6 +10,7 @@ import unittest
 
 from rig import BUILD, PATIENCE, TOOL, environment, output, wait_for
 from rig.processes import stat_of
+from rig.quotas import CpuQuota, can_limit_cpu
 from containment import Run, children
 from fakelock import FakeLock
 
@@ -33,6 +35,7 @@ class Case(unittest.TestCase):
     def setUp(self):
         self.fake = FakeLock()
         self.addCleanup(self.fake.stop)
+        self.addCleanup(setattr, self.fake, "is_silent", False)
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
     def start(self, *command, **more):
@@ -105,8 +108,8 @@ threading.Thread(target=subprocess.run, args=[["sh", "-c", "echo ready >&2; exec
 
 
 class Crowds(Case):
-    def start_crowd(self, script, *options):
-        crowd = f"{script}; for i in $(seq 2000); do sleep 600 & done; echo ready >&2; wait"
+    def start_crowd(self, script, *options, last="true"):
+        crowd = f"{script}; for i in $(seq 2000); do sleep 600 & done; {last} & echo ready >&2; wait"
         return self.start_ready("sh", "-c", 'sh -c "$0"; true', crowd, options=options)
 
     def test_sigterm_reaches_thousands_of_processes_whose_parents_die_of_it(self):
@@ -120,6 +123,19 @@ class Crowds(Case):
         run.await_end(self)
         self.fake.is_silent = False
         self.assertEqual(run.tool.wait(PATIENCE), 76)
+
+    @unittest.skipUnless(can_limit_cpu(), "needs root and cgroups")
+    def test_sigkill_reaches_all_processes_even_if_the_lock_is_free_before_that(self):
+        """The last process of the crowd keeps starting new ones."""
+        quota = self.enterContext(CpuQuota(100))
+        run = self.start_crowd("trap '' TERM", "--ttl", "10s", "--grace", "3s",
+                               last="while sleep 0.1; do sleep 600 & done")
+        for pid in run.tool.pid, run.supervisor(), *run.processes():
+            with contextlib.suppress(ProcessLookupError):
+                (quota.dir / "cgroup.procs").write_text(str(pid))
+        self.fake.is_silent = True
+        self.assertEqual(run.tool.wait(PATIENCE), 76)
+        wait_for(lambda: not run.processes(), "the end of all processes")
 
     def test_a_tree_that_takes_too_long_to_list_gets_sigterm_and_then_sigkill(self):
         """Listing it takes 40 s, which is longer than the session lasts."""
