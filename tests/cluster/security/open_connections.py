@@ -19,6 +19,7 @@ from rig.authority import CLIENT, PAST, Certificate
 from rig.calls import Stub, error_of, lock_pb2
 from rig.holders import Holders
 from rig.streams import Stream
+from rig.web import metrics
 
 SUSPECT_NODE = 4
 RULES = "serial {}\ntester all *\ninnocent all *\n"
@@ -302,11 +303,16 @@ def replace_ca(bed):
 class NewCa(unittest.TestCase):
     def test_renewed_clients_and_nodes_reconnect_without_a_lost_lock(self):
         certs = Certs(self.enterContext(tempfile.TemporaryDirectory()))
-        # With this timeout, a busy machine causes no election.
-        bed = self.enterContext(Bed(3, certs=certs, options=["--election-timeout=3000"]))
-        holders = self.enterContext(Holders(bed.endpoints(), 30, bed.environment())).start().await_locks()
+        # With these times, a busy machine causes no election and no expiry. small_servers.py has the defaults.
+        bed = self.enterContext(Bed(3, certs=certs, http=True, options=["--election-timeout=3000"]))
+        holders = self.enterContext(Holders(bed.endpoints(), 30, bed.environment(), "strict", "300000"))
+        holders.start().await_locks()
         term = bed.statuses_by_tool(1)[1]["term"]
         replace_ca(bed)
+        tls = ssl.create_default_context(cafile=certs.ca)
+        tls.load_cert_chain(certs.path("tester", ".crt"), certs.path("tester", ".key"))
+        wait_for(lambda: sum(metrics(port, tls=tls)["fencelock_gateway_streams"] for port in bed.http.values()) == 30,
+                 "a new session stream of each client")
         self.assertEqual(holders.count(), (30, 0))
         self.assertEqual(bed.statuses_by_tool(1)[1]["term"], term)
 
