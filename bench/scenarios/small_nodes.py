@@ -76,8 +76,7 @@ class SmallNodes(Nodes):
 Start = Callable[[dict[int, list[str]]], SmallNodes]  # gets the entries of the quotas
 
 
-def seconds_until_all_hold(holders: Holders) -> float:
-    began = time.monotonic()
+def seconds_until_all_hold(holders: Holders, began: float) -> float:
     while holders.count().held < holders.size:
         if time.monotonic() > began + GIVE_UP_S:
             print(f"  only {holders.count().held} clients hold a lock after {GIVE_UP_S} s")
@@ -86,24 +85,30 @@ def seconds_until_all_hold(holders: Holders) -> float:
     return time.monotonic() - began
 
 
-def restart_in_turn(cluster: SmallNodes, _: Holders) -> None:
+def restart_in_turn(cluster: SmallNodes, _: Holders) -> float:
     for i in IDS:
         cluster.restart(i)
         time.sleep(TTL_S if i != IDS[-1] else 0)
+    return time.monotonic()
 
 
-def stall(cluster: SmallNodes, _: Holders) -> None:
+def stall(cluster: SmallNodes, _: Holders) -> float:
     """Longer than the TTL, so that a correct client gives up its lock."""
     cluster.signal_all(signal.SIGSTOP)
     time.sleep(STALL_S)
     cluster.signal_all(signal.SIGCONT)
+    return time.monotonic()
 
 
-def arrive_at_once(_: SmallNodes, holders: Holders) -> None:
+def arrive_at_once(_: SmallNodes, holders: Holders) -> float:
+    """Starting the clients can take seconds, in which the first ones already get their locks."""
+    began = time.monotonic()
     holders.start()
+    return began
 
 
-PARTS: dict[str, Callable[[SmallNodes, Holders], None]] = {
+# Each returns the moment from which the wait for the locks counts.
+PARTS: dict[str, Callable[[SmallNodes, Holders], float]] = {
     "restart": restart_in_turn, "stall": stall, "crowd": arrive_at_once}
 
 
@@ -118,11 +123,12 @@ def play(options: Namespace, start: Start, part: str) -> Figures:
           HandshakeCounter(cluster.client_ports()) as handshakes):
         holders.count()  # the clients exist
         if part != "crowd":
-            seconds_until_all_hold(holders.start(max(1, CALM_GAP_MS_AT_100M * 100 // options.millicores)))
+            holders.start(max(1, CALM_GAP_MS_AT_100M * 100 // options.millicores))
+            seconds_until_all_hold(holders, time.monotonic())
         lost_before = holders.count().lost
         handshakes.take_count()
-        PARTS[part](cluster, holders)
-        seconds = seconds_until_all_hold(holders)
+        began = PARTS[part](cluster, holders)
+        seconds = seconds_until_all_hold(holders, began)
         lost_by_then = holders.count().lost
         time.sleep(TTL_S)  # a lock that the fault has cost may expire only now
         if (lost := holders.count().lost) != lost_by_then and seconds != math.inf:

@@ -26,6 +26,9 @@ test('bench_doubts', python, args: files('doubts.py'), env: {'PYTHONPATH': meson
 test('bench_pairs', python, args: files('paired_turns.py'), env: {'PYTHONPATH': meson.project_source_root() / 'bench'},
     suite: 'tooling', protocol: 'exitcode')
 
+test('bench_crowd', python, args: files('crowd_time.py'), env: {'PYTHONPATH': meson.project_source_root() / 'bench'},
+    suite: 'tooling', protocol: 'exitcode')
+
 test('bench_floor', python, args: files('floor.py'), env: rig_environment, depends: bench_programs,
     suite: ['cluster', 'long'], protocol: 'exitcode')
 
