@@ -332,9 +332,14 @@ bool descendants_kill(struct descendants *d, uint64_t for_ms)
 }
 
 /* Each process is killed before its children are listed, so it cannot start another one. */
+void descendants_kill_each(uint64_t until_ms)
+{
+    note_tree(SIGKILL, until_ms);
+}
+
 void descendants_give_up(void)
 {
-    note_tree(SIGKILL, fl_boot_ms() + LAST_WALK_MS);
+    descendants_kill_each(fl_boot_ms() + LAST_WALK_MS);
 }
 
 /* ---- Listing ---- */

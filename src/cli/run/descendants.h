@@ -31,8 +31,11 @@ void descendants_signal(int signal, uint64_t until_ms);
 void descendants_signal_every(int signal, uint64_t until_ms);
 /* Kills all for at most `for_ms`. True: no descendant is left. */
 bool descendants_kill(struct descendants *d, uint64_t for_ms);
-/* Sends SIGKILL to each descendant, and does not wait for their end. Call it before an exit that
- * leaves descendants: with little CPU time, descendants_kill() may not have reached them all. */
+/* Sends SIGKILL once to each descendant, as far as it gets until `until_ms`, and does not wait for
+ * their end. Each call of descendants_kill() starts again at the first process, so short calls
+ * never reach the last of many processes below one that does not die. */
+void descendants_kill_each(uint64_t until_ms);
+/* The same with ample time. Call it before an exit that leaves descendants. */
 void descendants_give_up(void);
 /* "sleep (812), sudo (813), ...". Returns `out`. */
 const char *descendants_list(char *out, size_t size);

@@ -67,7 +67,7 @@ struct supervisor {
     int last_signal;      /* the last one for the command; no other replaces a cancelling one */
     uint64_t kill_at_ms;  /* when to send SIGKILL; 0: never */
     int stop_status;      /* wait status to exit with; -1: that of the command */
-    bool has_reported_leftovers, has_reported_stuck;
+    bool has_reported_leftovers, has_killed_each, has_reported_stuck;
     enum { SIGNALS_MAY_FOLLOW, SIGNALS_REQUESTED, SIGNALS_COMPLETE } signals; /* RUN_FLUSH */
 };
 
@@ -672,7 +672,14 @@ static void kill_all(struct supervisor *s)
     bool is_over = cli_lease_until_ms(s->lock) == 0;
 
     s->have_all_ended = descendants_kill(&s->descendants, KILL_TURN_MS);
-    if (s->have_all_ended || fl_boot_ms() < s->kill_at_ms + KILL_PATIENCE_MS)
+    if (s->have_all_ended)
+        return;
+    if (!s->has_killed_each) {
+        s->has_killed_each = true;
+        descendants_kill_each(s->kill_at_ms + KILL_PATIENCE_MS);
+        return;
+    }
+    if (fl_boot_ms() < s->kill_at_ms + KILL_PATIENCE_MS)
         return;
     if (is_over)
         descendants_give_up();

@@ -11,7 +11,7 @@ import unittest
 from rig import BUILD, PATIENCE, TOOL, environment, output, wait_for
 from rig.processes import stat_of
 from rig.quotas import CpuQuota, can_limit_cpu
-from containment import Run, children
+from containment import NOBODY, Run, children, needs_root
 from fakelock import FakeLock
 
 # Each process has reacted to its signal before the tool looks for the next one.
@@ -136,6 +136,16 @@ class Crowds(Case):
         self.fake.is_silent = True
         self.assertEqual(run.tool.wait(PATIENCE), 76)
         wait_for(lambda: not run.processes(), "the end of all processes")
+
+    @needs_root
+    def test_sigkill_reaches_a_crowd_below_a_survivor_while_the_lock_is_held(self):
+        """The parent survives as another user, and the killed processes stay in its list of children."""
+        script = "trap '' TERM; for i in $(seq 2000); do sleep 600 & done; " \
+                 "exec setpriv --reuid=1 sh -c 'echo ready >&2; exec sleep 600'"
+        run = self.start_ready("sh", "-c", script, prefix=[*NOBODY, "--inh-caps=+setuid", "--ambient-caps=+setuid"])
+        run.tool.kill()
+        wait_for(lambda: len(run.processes()) == 1, "the end of all processes but their parent")
+        self.assertEqual(self.fake.holders("L"), [1])
 
     def test_a_tree_that_takes_too_long_to_list_gets_sigterm_and_then_sigkill(self):
         """Listing it takes 40 s, which is longer than the session lasts."""
