@@ -59,7 +59,7 @@ struct roster {
 };
 
 struct walk {
-    void (*visit)(struct walk *walk, pid_t parent, pid_t child);
+    bool (*visit)(struct walk *walk, pid_t parent, pid_t child); /* false: skip its descendants */
     uint64_t until_ms; /* the tree may grow during the walk */
     struct descendants *descendants;
     struct roster *roster;
@@ -81,11 +81,9 @@ static void walk_thread(struct walk *walk, pid_t parent, const char *thread, int
     children = fopen(path, "re");
     if (children == NULL)
         return;
-    while (fl_boot_ms() < walk->until_ms && fscanf(children, "%d", &child) == 1) {
-        walk->visit(walk, parent, child);
-        if (depth > 1)
+    while (fl_boot_ms() < walk->until_ms && fscanf(children, "%d", &child) == 1)
+        if (walk->visit(walk, parent, child) && depth > 1)
             walk_below(walk, child, depth - 1);
-    }
     fclose(children);
 }
 
@@ -232,17 +230,18 @@ static void signal_noted(const struct roster *roster, pid_t pid, int signal)
         send_signal(getpid(), roster, pid, signal);
 }
 
-static void visit_to_note(struct walk *walk, pid_t parent, pid_t child)
+static bool visit_to_note(struct walk *walk, pid_t parent, pid_t child)
 {
     struct roster *roster = walk->roster;
 
     (void)parent;
     if (is_noted(roster, child) || roster->n == NOTED_MAX)
-        return;
+        return false;
     roster->bits[child % PIDS_MAX / 8] |= (uint8_t)(1u << child % 8);
     roster->pids[roster->n++] = child;
     if (walk->signal != 0)
         signal_noted(roster, child, walk->signal);
+    return true;
 }
 
 /* Level by level. The second round finds processes that became our own children because their
@@ -307,10 +306,15 @@ static int kill_child(pid_t parent, pid_t child)
     return send_signal(parent, NULL, child, SIGKILL);
 }
 
-static void visit_to_kill(struct walk *walk, pid_t parent, pid_t child)
+/* A child whose parent has just died gets no signal in this turn. Its descendants must wait too, or
+ * a shell would see its step end, and start the next one. */
+static bool visit_to_kill(struct walk *walk, pid_t parent, pid_t child)
 {
-    if (kill_child(parent, child) == EPERM && !kill_by_cgroup(walk->descendants, child))
+    int error = kill_child(parent, child);
+
+    if (error == EPERM && !kill_by_cgroup(walk->descendants, child))
         walk->descendants->is_kill_denied = true;
+    return error != ESRCH;
 }
 
 /* Kills only children, in a tight loop: grandchildren then become children of this process. This
@@ -344,7 +348,7 @@ void descendants_give_up(void)
 
 /* ---- Listing ---- */
 
-static void visit_to_list(struct walk *walk, pid_t parent, pid_t child)
+static bool visit_to_list(struct walk *walk, pid_t parent, pid_t child)
 {
     size_t used = strlen(walk->text);
     char path[32], name[32] = "";
@@ -354,12 +358,12 @@ static void visit_to_list(struct walk *walk, pid_t parent, pid_t child)
     if (used + 64 > walk->size) {
         snprintf(walk->text + used, walk->size - used, ", ...");
         walk->until_ms = 0;
-        return;
+        return false;
     }
     snprintf(path, sizeof path, "/proc/%d/comm", (int)child);
     file = fopen(path, "re");
     if (file == NULL)
-        return;
+        return true;
     if (fgets(name, sizeof name, file) != NULL)
         name[strcspn(name, "\n")] = '\0';
     fclose(file);
@@ -368,6 +372,7 @@ static void visit_to_list(struct walk *walk, pid_t parent, pid_t child)
             *c = '?'; /* for a terminal */
     snprintf(walk->text + used, walk->size - used, "%s%s (%d)", used > 0 ? ", " : "", name,
              (int)child);
+    return true;
 }
 
 const char *descendants_list(char *out, size_t size)

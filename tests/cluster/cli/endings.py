@@ -83,6 +83,14 @@ class Stops(Case):
         run.tool.wait(PATIENCE)
         self.assertIn("cleaned", run.said())
 
+    def test_sigkill_lets_no_shell_start_its_next_step(self):
+        script = "trap '' TERM; for i in $(seq 50); do (sleep 600; echo next >&2) & done; echo ready >&2; wait"
+        for _ in range(15):  # the workers' parent must die just while they are being killed
+            run = self.start_ready("sh", "-c", script)
+            run.tool.kill()
+            run.await_end(self)
+            self.assertNotIn("next", run.said())
+
     def test_sigterm_reaches_a_process_that_a_second_thread_started(self):
         program = """import signal, subprocess, threading
 signal.signal(signal.SIGTERM, lambda *_: None)
