@@ -9,6 +9,7 @@ import grpc
 
 from cluster.security.connection_limits import GOAWAY, PREFACE, call, outcome
 from rig import PATIENCE, Bed, ask_http, free_address, wait_for
+from rig.calls import Stub
 from rig.holders import Holders
 
 MANY = 450  # the last one gets its notice after 13 s
@@ -124,18 +125,21 @@ class HandOver(unittest.TestCase):
         self.check_waiter_keeps_its_place(70)
 
     def test_a_grant_that_a_stopping_gateway_cannot_send_is_withdrawn(self):
-        bed = self.enterContext(Bed(nodes=3))
-        leader = bed.leader()
-        stopped, stub = leader % 3 + 1, bed.lock(leader)
+        """Not a node's gateway, which stops at once until its node has heard that another one is ready."""
+        bed = self.enterContext(Bed(nodes=1))
+        gateway, stub = self.enterContext(bed.gateway()), bed.lock(1)
+        through_gateway = Stub(gateway.grpc)
+        self.addCleanup(through_gateway.channel.close)
         holder = stub.create_session()
         token = stub.Acquire(session_id=holder, name="job").token
-        broken = bed.lock(stopped).future("Acquire", None, session_id=stub.create_session(), name="job", request_id=1,
-                                          wait_ms=600000)
+        broken = through_gateway.future("Acquire", None, session_id=stub.create_session(), name="job", request_id=1,
+                                        wait_ms=600000)
         wait_for(lambda: stub.Describe(name="job").waiters, "the wait")
-        self.crowd_at(bed.endpoints([stopped]), 150)
-        bed.nodes[stopped].process.terminate()
+        self.crowd_at(gateway.grpc)
+        gateway.terminate()
         self.assertEqual(broken.code(), grpc.StatusCode.UNAVAILABLE)
         stub.Release(session_id=holder, name="job", token=token)
+        self.assertIsNone(gateway.poll(), "the gateway has ended before the grant")
         wait_for(lambda: not stub.Describe(name="job").held, "the withdrawal")
 
 
