@@ -135,7 +135,7 @@ class HandOver(unittest.TestCase):
         broken = through_gateway.future("Acquire", None, session_id=stub.create_session(), name="job", request_id=1,
                                         wait_ms=600000)
         wait_for(lambda: stub.Describe(name="job").waiters, "the wait")
-        self.crowd_at(gateway.grpc)
+        self.crowd_at(gateway.grpc, 150)  # with more, the gateway would outlive the time for a repetition
         gateway.terminate()
         self.assertEqual(broken.code(), grpc.StatusCode.UNAVAILABLE)
         stub.Release(session_id=holder, name="job", token=token)
