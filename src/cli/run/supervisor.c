@@ -784,11 +784,13 @@ noreturn void supervisor_run(const struct run_options *options, int main_process
         find_lease(&s);
     else
         acquire(&s);
-    if (!s.is_subreaper)
+    if (!s.is_subreaper) {
         cli_error("warning: this system refuses PR_SET_CHILD_SUBREAPER, so fencelock cannot track "
                   "orphaned child processes. They may keep running without the lock %s. Run "
                   "fencelock outside the emulator or sandbox",
                   options->name);
+        fl_stderr_flush(); /* so that the warning precedes the command's output */
+    }
     await_go(&s);
     if (options->under != NULL)
         exit_if_lease_is_too_short(&s);
