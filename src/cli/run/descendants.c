@@ -24,6 +24,9 @@
 #define REAP_MS 20
 /* Only a tree that keeps growing takes this long to walk, even with a tenth of a core. */
 #define LAST_WALK_MS 60000
+/* How long one walk waits for SIGSTOP to take effect. It never does for a process of another user,
+ * or for one that waits in vfork() for a suspended child. */
+#define SUSPEND_MS 1000
 
 /* ---- The end ---- */
 
@@ -49,6 +52,51 @@ bool descendants_have_ended(struct descendants *d)
     return true;
 }
 
+/* ---- Facts from /proc ---- */
+
+struct task {
+    char state; /* as in ps(1); 0: unknown */
+    int parent; /* -1: it is gone or hidden */
+};
+
+static struct task read_task(const char *path)
+{
+    struct task task = {.parent = -1};
+    char line[512] = "", *name_end;
+    FILE *file = fopen(path, "re");
+
+    if (file == NULL)
+        return task;
+    /* Not fgets(): the name of a process may contain a line break. */
+    if (fread(line, 1, sizeof line - 1, file) > 0 && (name_end = strrchr(line, ')')) != NULL)
+        sscanf(name_end + 1, " %c %d", &task.state, &task.parent);
+    fclose(file);
+    return task;
+}
+
+static pid_t parent_of(pid_t pid)
+{
+    char path[32];
+
+    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+    return read_task(path).parent;
+}
+
+/* 'D' is a wait in the kernel that no signal ends, such as a fork's wait for a memory lock. */
+static bool is_busy(struct task task)
+{
+    return task.state == 'R' || task.state == 'D';
+}
+
+static void wait_while_busy(pid_t pid, const char *thread, uint64_t until_ms)
+{
+    char path[64];
+
+    snprintf(path, sizeof path, "/proc/%d/task/%.20s/stat", (int)pid, thread);
+    while (fl_boot_ms() < until_ms && is_busy(read_task(path)))
+        usleep(1000);
+}
+
 /* ---- Walking the tree ---- */
 
 /* The processes that are to get a signal. */
@@ -60,7 +108,8 @@ struct roster {
 
 struct walk {
     bool (*visit)(struct walk *walk, pid_t parent, pid_t child); /* false: skip its descendants */
-    uint64_t until_ms; /* the tree may grow during the walk */
+    uint64_t until_ms;      /* the tree may grow during the walk */
+    uint64_t wait_until_ms; /* for a busy thread, before its children are listed; 0: no wait */
     struct descendants *descendants;
     struct roster *roster;
     int signal; /* for each process that it notes; 0: none */
@@ -77,6 +126,7 @@ static void walk_thread(struct walk *walk, pid_t parent, const char *thread, int
     FILE *children;
     int child;
 
+    wait_while_busy(parent, thread, walk->wait_until_ms);
     snprintf(path, sizeof path, "/proc/%d/task/%.20s/children", (int)parent, thread);
     children = fopen(path, "re");
     if (children == NULL)
@@ -109,23 +159,6 @@ bool descendants_can_be_listed(void)
 
     snprintf(path, sizeof path, "/proc/self/task/%d/children", (int)getpid());
     return access(path, R_OK) == 0;
-}
-
-static pid_t parent_of(pid_t pid)
-{
-    char path[32], line[512] = "", *name_end;
-    int parent = -1;
-    FILE *file;
-
-    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    file = fopen(path, "re");
-    if (file == NULL)
-        return -1;
-    /* Not fgets(): the name of a process may contain a line break. */
-    if (fread(line, 1, sizeof line - 1, file) > 0 && (name_end = strrchr(line, ')')) != NULL)
-        sscanf(name_end + 1, " %*c %d", &parent);
-    fclose(file);
-    return parent;
 }
 
 /* ---- Processes that refuse signals ---- */
@@ -247,7 +280,7 @@ static bool visit_to_note(struct walk *walk, pid_t parent, pid_t child)
 /* Level by level. The second round finds processes that became our own children because their
  * parent exited during the first. SIGKILL makes more parents exit, so its rounds go on until one
  * finds no new process. */
-static const struct roster *note_tree(int signal, uint64_t until_ms)
+static struct roster *note_tree(int signal, uint64_t until_ms)
 {
     static struct roster roster; /* a stop must not depend on an allocation */
     struct walk walk = {
@@ -281,17 +314,35 @@ void descendants_signal(int signal, uint64_t until_ms)
         signal_noted(roster, roster->pids[i], signal);
 }
 
-/* A process with a pending SIGSTOP cannot fork, so the list of its children is complete. Here the
- * children come first, so that no parent sees a suspended child. The last loop has no time limit,
- * because it must resume everything; it takes less than twice as long as the walk. */
+/* A pending SIGSTOP prevents a new fork, but a fork that is under way is completed. So this lists
+ * the children of each process again, once that process has stopped. It is a second pass, so
+ * that the waits take no time from the first. */
+static void note_late_children(struct roster *roster, uint64_t until_ms)
+{
+    uint64_t wait_until_ms = fl_boot_ms() + SUSPEND_MS;
+    struct walk walk = {.visit = visit_to_note,
+                        .until_ms = until_ms,
+                        .wait_until_ms = wait_until_ms < until_ms ? wait_until_ms : until_ms,
+                        .roster = roster,
+                        .signal = SIGSTOP};
+
+    for (size_t i = 0; i < roster->n && fl_boot_ms() < until_ms; i++)
+        walk_below(&walk, roster->pids[i], 1);
+}
+
+/* Suspends the tree while it is listed, so that it cannot grow. Here the children come first, so
+ * that no parent sees a suspended child. The last loop has no time limit, because it must resume
+ * everything; it takes less than twice as long as the walk. */
 void descendants_signal_every(int signal, uint64_t until_ms)
 {
-    uint64_t now_ms = fl_boot_ms();
-    const struct roster *roster;
+    uint64_t now_ms = fl_boot_ms(), walk_until_ms;
+    struct roster *roster;
 
     if (now_ms >= until_ms)
         return;
-    roster = note_tree(SIGSTOP, now_ms + (until_ms - now_ms) / 4);
+    walk_until_ms = now_ms + (until_ms - now_ms) / 4;
+    roster = note_tree(SIGSTOP, walk_until_ms);
+    note_late_children(roster, walk_until_ms);
     for (size_t i = roster->n; i-- > 0;) {
         signal_noted(roster, roster->pids[i], signal);
         signal_noted(roster, roster->pids[i], SIGCONT);

@@ -325,10 +325,21 @@ static uint64_t stop_deadline_ms(const struct supervisor *s)
     return kill_deadline_ms(s) - s->grace_ms;
 }
 
-/* The time limit keeps a tree of thousands of processes from delaying SIGKILL. */
+static bool is_cancelling(int signal)
+{
+    return signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
+}
+
+/* The time limit keeps a tree of thousands of processes from delaying SIGKILL. Outside a stop no
+ * SIGKILL follows, so a process that missed a request to end would keep the lock. */
 static void signal_all(const struct supervisor *s, int signal)
 {
-    descendants_signal(signal, s->kill_at_ms != 0 ? s->kill_at_ms : stop_deadline_ms(s));
+    if (s->kill_at_ms != 0)
+        descendants_signal(signal, s->kill_at_ms);
+    else if (is_cancelling(signal))
+        descendants_signal_every(signal, stop_deadline_ms(s));
+    else
+        descendants_signal(signal, stop_deadline_ms(s));
 }
 
 /* ---- Events ---- */
@@ -374,11 +385,6 @@ static void check_lease_if_due(struct supervisor *s)
 static bool is_ending(int signal)
 {
     return signal != SIGCHLD && signal != SIGWINCH && signal != SIGURG && signal != SIGCONT;
-}
-
-static bool is_cancelling(int signal)
-{
-    return signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
 }
 
 static void note_signal(struct supervisor *s, int signal)

@@ -67,11 +67,31 @@ class Stops(Case):
                 self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
                 self.assertIn("cleaned", run.said())
 
+    FORKS = "echo ready >&2; for i in $(seq 300); do sleep 600 & sleep 0.01; done; wait"
+
     def test_sigterm_reaches_leftovers_that_are_forked_while_it_is_sent(self):
-        forks = "echo ready >&2; for i in $(seq 300); do sleep 600 & sleep 0.01; done; wait"
-        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', forks, prefix=SLOW_WALK, options=LONG_GRACE)
+        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', self.FORKS, prefix=SLOW_WALK, options=LONG_GRACE)
         run.tool.terminate()
         self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
+
+    def test_a_sigterm_after_the_commands_exit_reaches_them_too(self):
+        waits = "while kill -0 $0 2>/dev/null; do sleep 0.01; done; "
+        run = self.start_ready("sh", "-c", 'sh -c "$0" $$ &', waits + self.FORKS, prefix=SLOW_WALK, options=LONG_GRACE)
+        run.tool.terminate()
+        self.assertEqual(run.tool.wait(PATIENCE), 0)
+
+    def test_sigterm_reaches_the_child_of_a_fork_that_is_under_way(self):
+        program = """import mmap, os, signal, sys, time
+signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+regions = [mmap.mmap(-1, 4096) for _ in range(20000)]  # so that it spends nearly all its time in fork()
+print("ready", file=sys.stderr, flush=True)
+while child := os.fork():
+    os.kill(child, signal.SIGKILL)
+time.sleep(600)"""
+        for _ in range(3):
+            run = self.start_ready("sh", "-c", '"$@"; true', "sh", sys.executable, "-c", program, options=LONG_GRACE)
+            run.tool.terminate()
+            self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
 
     def test_a_sigterm_during_a_stop_spares_the_clean_up(self):
         step = "trap 'trap : TERM; sh -c \"echo cleaning >&2; sleep 1\" && echo cleaned >&2; exit' TERM; " \
