@@ -24,9 +24,6 @@
 #define REAP_MS 20
 /* Only a tree that keeps growing takes this long to walk, even with a tenth of a core. */
 #define LAST_WALK_MS 60000
-/* How long one walk waits for SIGSTOP to take effect. It never does for a process of another user,
- * or for one that waits in vfork() for a suspended child. */
-#define SUSPEND_MS 1000
 
 /* ---- The end ---- */
 
@@ -52,54 +49,9 @@ bool descendants_have_ended(struct descendants *d)
     return true;
 }
 
-/* ---- Facts from /proc ---- */
-
-struct task {
-    char state; /* as in ps(1); 0: unknown */
-    int parent; /* -1: it is gone or hidden */
-};
-
-static struct task read_task(const char *path)
-{
-    struct task task = {.parent = -1};
-    char line[512] = "", *name_end;
-    FILE *file = fopen(path, "re");
-
-    if (file == NULL)
-        return task;
-    /* Not fgets(): the name of a process may contain a line break. */
-    if (fread(line, 1, sizeof line - 1, file) > 0 && (name_end = strrchr(line, ')')) != NULL)
-        sscanf(name_end + 1, " %c %d", &task.state, &task.parent);
-    fclose(file);
-    return task;
-}
-
-static pid_t parent_of(pid_t pid)
-{
-    char path[32];
-
-    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    return read_task(path).parent;
-}
-
-/* 'D' is a wait in the kernel that no signal ends, such as a fork's wait for a memory lock. */
-static bool is_busy(struct task task)
-{
-    return task.state == 'R' || task.state == 'D';
-}
-
-static void wait_while_busy(pid_t pid, const char *thread, uint64_t until_ms)
-{
-    char path[64];
-
-    snprintf(path, sizeof path, "/proc/%d/task/%.20s/stat", (int)pid, thread);
-    while (fl_boot_ms() < until_ms && is_busy(read_task(path)))
-        usleep(1000);
-}
-
 /* ---- Walking the tree ---- */
 
-/* The processes that are to get a signal. */
+/* The processes that get a signal. */
 struct roster {
     size_t n;
     pid_t pids[NOTED_MAX];      /* each after its parent */
@@ -108,8 +60,7 @@ struct roster {
 
 struct walk {
     bool (*visit)(struct walk *walk, pid_t parent, pid_t child); /* false: skip its descendants */
-    uint64_t until_ms;      /* the tree may grow during the walk */
-    uint64_t wait_until_ms; /* for a busy thread, before its children are listed; 0: no wait */
+    uint64_t until_ms; /* the tree may grow during the walk */
     struct descendants *descendants;
     struct roster *roster;
     int signal; /* for each process that it notes; 0: none */
@@ -126,7 +77,6 @@ static void walk_thread(struct walk *walk, pid_t parent, const char *thread, int
     FILE *children;
     int child;
 
-    wait_while_busy(parent, thread, walk->wait_until_ms);
     snprintf(path, sizeof path, "/proc/%d/task/%.20s/children", (int)parent, thread);
     children = fopen(path, "re");
     if (children == NULL)
@@ -159,6 +109,23 @@ bool descendants_can_be_listed(void)
 
     snprintf(path, sizeof path, "/proc/self/task/%d/children", (int)getpid());
     return access(path, R_OK) == 0;
+}
+
+static pid_t parent_of(pid_t pid)
+{
+    char path[32], line[512] = "", *name_end;
+    int parent = -1;
+    FILE *file;
+
+    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+    file = fopen(path, "re");
+    if (file == NULL)
+        return -1;
+    /* Not fgets(): the name of a process may contain a line break. */
+    if (fread(line, 1, sizeof line - 1, file) > 0 && (name_end = strrchr(line, ')')) != NULL)
+        sscanf(name_end + 1, " %*c %d", &parent);
+    fclose(file);
+    return parent;
 }
 
 /* ---- Processes that refuse signals ---- */
@@ -277,76 +244,55 @@ static bool visit_to_note(struct walk *walk, pid_t parent, pid_t child)
     return true;
 }
 
-/* Level by level. The second round finds processes that became our own children because their
- * parent exited during the first. SIGKILL makes more parents exit, so its rounds go on until one
- * finds no new process. */
-static struct roster *note_tree(int signal, uint64_t until_ms)
-{
-    static struct roster roster; /* a stop must not depend on an allocation */
-    struct walk walk = {
-        .visit = visit_to_note, .until_ms = until_ms, .roster = &roster, .signal = signal};
-    size_t next = 0, n_before = 0;
+/* The processes of the last signal. Static, because a stop must not depend on an allocation. */
+static struct roster signalled;
 
-    roster.n = 0;
-    memset(roster.bits, 0, sizeof roster.bits);
-    for (int round = 0; round < 2 || (signal == SIGKILL && roster.n > n_before); round++) {
-        n_before = roster.n;
+static void forget_signalled(void)
+{
+    signalled.n = 0;
+    memset(signalled.bits, 0, sizeof signalled.bits);
+}
+
+/* Notes our own children that are not noted yet, and their descendants, level by level. The second
+ * round finds processes that became our own children because their parent exited during the first.
+ * SIGKILL makes more parents exit, so its rounds go on until one finds no new process. */
+static void note_new_trees(int signal, uint64_t until_ms)
+{
+    struct walk walk = {
+        .visit = visit_to_note, .until_ms = until_ms, .roster = &signalled, .signal = signal};
+    size_t next = signalled.n, n_before = 0;
+
+    for (int round = 0; round < 2 || (signal == SIGKILL && signalled.n > n_before); round++) {
+        n_before = signalled.n;
         walk_below(&walk, getpid(), 1);
-        while (next < roster.n && fl_boot_ms() < until_ms)
-            walk_below(&walk, roster.pids[next++], 1);
+        while (next < signalled.n && fl_boot_ms() < until_ms)
+            walk_below(&walk, signalled.pids[next++], 1);
     }
-    return &roster;
 }
 
 /* Notes all processes before the first one gets the signal. Otherwise a clean-up command that a
  * signal handler has just started would get the signal too. Parents come first, or a shell would
  * see its step end, and start the next one. Each process gets the signal once, because many
- * programs take a second SIGTERM as an order to skip their clean-up. */
-void descendants_signal(int signal, uint64_t until_ms)
+ * programs take a second SIGTERM as an order to skip their clean-up.
+ *
+ * The tree can grow between the note and the signal. SIGSTOP would prevent that, but others see it:
+ * su(1) then suspends itself, and the kernel may send SIGHUP to the process group. */
+void descendants_signal_orphans(int signal, uint64_t until_ms)
 {
     uint64_t now_ms = fl_boot_ms();
-    const struct roster *roster;
+    size_t first = signalled.n;
 
     if (now_ms >= until_ms)
         return;
-    roster = note_tree(0, now_ms + (until_ms - now_ms) / 2); /* leaves time for the signals */
-    for (size_t i = 0; i < roster->n && fl_boot_ms() < until_ms; i++)
-        signal_noted(roster, roster->pids[i], signal);
+    note_new_trees(0, now_ms + (until_ms - now_ms) / 2); /* leaves time for the signals */
+    for (size_t i = first; i < signalled.n && fl_boot_ms() < until_ms; i++)
+        signal_noted(&signalled, signalled.pids[i], signal);
 }
 
-/* A pending SIGSTOP prevents a new fork, but a fork that is under way is completed. So this lists
- * the children of each process again, once that process has stopped. It is a second pass, so
- * that the waits take no time from the first. */
-static void note_late_children(struct roster *roster, uint64_t until_ms)
+void descendants_signal(int signal, uint64_t until_ms)
 {
-    uint64_t wait_until_ms = fl_boot_ms() + SUSPEND_MS;
-    struct walk walk = {.visit = visit_to_note,
-                        .until_ms = until_ms,
-                        .wait_until_ms = wait_until_ms < until_ms ? wait_until_ms : until_ms,
-                        .roster = roster,
-                        .signal = SIGSTOP};
-
-    for (size_t i = 0; i < roster->n && fl_boot_ms() < until_ms; i++)
-        walk_below(&walk, roster->pids[i], 1);
-}
-
-/* Suspends the tree while it is listed, so that it cannot grow. Here the children come first, so
- * that no parent sees a suspended child. The last loop has no time limit, because it must resume
- * everything; it takes less than twice as long as the walk. */
-void descendants_signal_every(int signal, uint64_t until_ms)
-{
-    uint64_t now_ms = fl_boot_ms(), walk_until_ms;
-    struct roster *roster;
-
-    if (now_ms >= until_ms)
-        return;
-    walk_until_ms = now_ms + (until_ms - now_ms) / 4;
-    roster = note_tree(SIGSTOP, walk_until_ms);
-    note_late_children(roster, walk_until_ms);
-    for (size_t i = roster->n; i-- > 0;) {
-        signal_noted(roster, roster->pids[i], signal);
-        signal_noted(roster, roster->pids[i], SIGCONT);
-    }
+    forget_signalled();
+    descendants_signal_orphans(signal, until_ms); /* each of our children is new now */
 }
 
 /* The PID of our own child is not reused before we reap it. */
@@ -389,7 +335,8 @@ bool descendants_kill(struct descendants *d, uint64_t for_ms)
 /* Each process is killed before its children are listed, so it cannot start another one. */
 void descendants_kill_each(uint64_t until_ms)
 {
-    note_tree(SIGKILL, until_ms);
+    forget_signalled();
+    note_new_trees(SIGKILL, until_ms);
 }
 
 void descendants_give_up(void)

@@ -24,11 +24,12 @@ bool descendants_can_be_listed(void);
  * no descendant is left. */
 bool descendants_have_ended(struct descendants *d);
 /* Sends the signal once to each descendant that exists now, as far as it gets until `until_ms`
- * (fl_boot_ms()). A process that is started in response to the signal does not get it. */
+ * (fl_boot_ms()). A process that is started meanwhile, or in response to the signal, does not get
+ * it. */
 void descendants_signal(int signal, uint64_t until_ms);
-/* The same, but it misses no process that is forked meanwhile, for when no SIGKILL follows. It
- * resumes suspended processes, so call it only while the lock is held. */
-void descendants_signal_every(int signal, uint64_t until_ms);
+/* Completes the last descendants_signal(): signals each process that it did not reach and whose
+ * parent has exited, with its descendants. Further calls signal no process twice. */
+void descendants_signal_orphans(int signal, uint64_t until_ms);
 /* Kills all for at most `for_ms`. True: no descendant is left. */
 bool descendants_kill(struct descendants *d, uint64_t for_ms);
 /* Sends SIGKILL once to each descendant, as far as it gets until `until_ms`, and does not wait for

@@ -69,6 +69,9 @@ struct supervisor {
     int stop_status;      /* wait status to exit with; -1: that of the command */
     bool has_reported_leftovers, has_killed_each, has_reported_stuck;
     enum { SIGNALS_MAY_FOLLOW, SIGNALS_REQUESTED, SIGNALS_COMPLETE } signals; /* RUN_FLUSH */
+
+    int orphans_signal;     /* see end_leftovers(); 0: none */
+    uint64_t orphans_at_ms; /* the end of their grace period; 0: it is over */
 };
 
 /* ---- Locks of outer `fencelock run` commands ---- */
@@ -325,21 +328,29 @@ static uint64_t stop_deadline_ms(const struct supervisor *s)
     return kill_deadline_ms(s) - s->grace_ms;
 }
 
-static bool is_cancelling(int signal)
-{
-    return signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
-}
-
-/* The time limit keeps a tree of thousands of processes from delaying SIGKILL. Outside a stop no
- * SIGKILL follows, so a process that missed a request to end would keep the lock. */
+/* The time limit keeps a tree of thousands of processes from delaying SIGKILL. */
 static void signal_all(const struct supervisor *s, int signal)
 {
-    if (s->kill_at_ms != 0)
-        descendants_signal(signal, s->kill_at_ms);
-    else if (is_cancelling(signal))
-        descendants_signal_every(signal, stop_deadline_ms(s));
-    else
-        descendants_signal(signal, stop_deadline_ms(s));
+    descendants_signal(signal, s->kill_at_ms != 0 ? s->kill_at_ms : stop_deadline_ms(s));
+}
+
+/* Asks the processes to end that have outlived the command. No SIGKILL follows, so a process that
+ * its parent started just before the signal would keep the lock. Therefore orphans get the signal
+ * too, but only after the grace period, because a handler may have started them to clean up. */
+static void end_leftovers(struct supervisor *s, int signal)
+{
+    signal_all(s, signal);
+    s->orphans_signal = signal;
+    s->orphans_at_ms = fl_boot_ms() + s->grace_ms;
+}
+
+/* After the grace period this acts in every turn, because each exit may leave new orphans. */
+static void end_orphans_if_due(struct supervisor *s)
+{
+    if (s->orphans_signal == 0 || fl_boot_ms() < s->orphans_at_ms)
+        return;
+    s->orphans_at_ms = 0;
+    descendants_signal_orphans(s->orphans_signal, stop_deadline_ms(s));
 }
 
 /* ---- Events ---- */
@@ -387,6 +398,11 @@ static bool is_ending(int signal)
     return signal != SIGCHLD && signal != SIGWINCH && signal != SIGURG && signal != SIGCONT;
 }
 
+static bool is_cancelling(int signal)
+{
+    return signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
+}
+
 static void note_signal(struct supervisor *s, int signal)
 {
     if (is_cancelling(signal) || !is_cancelling(s->last_signal))
@@ -412,7 +428,11 @@ static void handle_signal(struct supervisor *s, const struct run_message *messag
                       strerror(errno), errno == EPERM ? SUDO_ADVICE : "");
     } else if (!message->is_from_terminal) {
         /* During a stop, a late signal would end the clean-up commands. */
-        if (!may_leave && s->kill_at_ms == 0)
+        if (may_leave || s->kill_at_ms != 0)
+            return;
+        if (is_cancelling(message->signal))
+            end_leftovers(s, message->signal);
+        else
             signal_all(s, message->signal);
     } else if (is_running) {
         /* The terminal does not reach a command that has made its own group, as timeout(1) does. */
@@ -421,7 +441,7 @@ static void handle_signal(struct supervisor *s, const struct run_message *messag
     } else if (s->has_reported_leftovers && is_ending(message->signal)) {
         /* ^C after the report of running child processes. SIGTERM, since background jobs of a shell
          * ignore SIGINT. */
-        signal_all(s, SIGTERM);
+        end_leftovers(s, SIGTERM);
     }
 }
 
@@ -653,7 +673,7 @@ static void handle_leftovers(struct supervisor *s)
         if (s->options->leftovers == LEFTOVERS_STOP)
             stop(s, -1);
         else if (was_ended_by_signal(s)) /* a shell does not forward TERM to its children */
-            descendants_signal_every(s->last_signal, stop_deadline_ms(s));
+            end_leftovers(s, s->last_signal);
     } else if (!s->has_reported_leftovers && fl_boot_ms() >= s->ended_at_ms + REPORT_AFTER_MS) {
         s->has_reported_leftovers = true;
         cli_error("the command exited; %s is held until its child processes exit: %s",
@@ -706,6 +726,8 @@ static uint64_t next_turn_ms(const struct supervisor *s)
         return fl_boot_ms() + KILL_PATIENCE_MS;
     if (s->kill_at_ms != 0)
         return s->kill_at_ms;
+    if (s->orphans_at_ms != 0 && s->orphans_at_ms < at_ms)
+        at_ms = s->orphans_at_ms;
     return s->ended_at_ms != 0 && !s->has_reported_leftovers && report_ms < at_ms ? report_ms
                                                                                   : at_ms;
 }
@@ -724,6 +746,8 @@ static noreturn void supervise(struct supervisor *s)
             stop_if_lost(s);
         if (s->kill_at_ms == 0 && s->descendants.status != -1)
             handle_leftovers(s);
+        if (s->kill_at_ms == 0)
+            end_orphans_if_due(s);
         if (s->kill_at_ms != 0 && fl_boot_ms() >= s->kill_at_ms)
             kill_all(s);
         if (!s->have_all_ended)

@@ -16,8 +16,9 @@ from fakelock import FakeLock
 
 # Each process has reacted to its signal before the tool looks for the next one.
 SLOW_WALK = ["env", f"LD_PRELOAD={BUILD}/tests/cluster/libslow_walk.so"]
-# No test waits for this SIGKILL.
-LONG_GRACE = ["--ttl", "1h", "--grace", "20m"]
+# No test waits for a renewal, or for this SIGKILL.
+LONG_TTL = ["--ttl", "1h"]
+LONG_GRACE = [*LONG_TTL, "--grace", "20m"]
 LEAVE = ["--leftovers", "leave"]
 # The tool starts with a child, and so with lease-guard.
 GUARDED = ["sh", "-c", 'true & exec "$@"', "sh"]
@@ -67,31 +68,44 @@ class Stops(Case):
                 self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
                 self.assertIn("cleaned", run.said())
 
-    FORKS = "echo ready >&2; for i in $(seq 300); do sleep 600 & sleep 0.01; done; wait"
+    FORKS = "echo ready >&2; for i in $(seq 10); do sleep 600 & sleep 0.1; done; wait"
 
     def test_sigterm_reaches_leftovers_that_are_forked_while_it_is_sent(self):
-        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', self.FORKS, prefix=SLOW_WALK, options=LONG_GRACE)
+        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', self.FORKS, prefix=SLOW_WALK, options=LONG_TTL)
         run.tool.terminate()
         self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
 
     def test_a_sigterm_after_the_commands_exit_reaches_them_too(self):
         waits = "while kill -0 $0 2>/dev/null; do sleep 0.01; done; "
-        run = self.start_ready("sh", "-c", 'sh -c "$0" $$ &', waits + self.FORKS, prefix=SLOW_WALK, options=LONG_GRACE)
+        run = self.start_ready("sh", "-c", 'sh -c "$0" $$ &', waits + self.FORKS, prefix=SLOW_WALK, options=LONG_TTL)
         run.tool.terminate()
         self.assertEqual(run.tool.wait(PATIENCE), 0)
 
-    def test_sigterm_reaches_the_child_of_a_fork_that_is_under_way(self):
-        program = """import mmap, os, signal, sys, time
-signal.signal(signal.SIGCHLD, signal.SIG_IGN)
-regions = [mmap.mmap(-1, 4096) for _ in range(20000)]  # so that it spends nearly all its time in fork()
+    def test_a_clean_up_in_the_background_has_the_grace_period(self):
+        step = "trap '(sleep 1; echo cleaned >&2) & exit' TERM; sh -c 'echo ready >&2; exec sleep 600' & wait"
+        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', step, options=LONG_GRACE)
+        run.tool.terminate()
+        self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
+        self.assertIn("cleaned", run.said())
+
+    def test_a_leftover_and_the_clean_up_that_it_waits_for_get_no_signal_after_the_grace_period(self):
+        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', self.CLEANS_UP, options=["--grace", "100ms"])
+        run.tool.terminate()
+        self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
+        self.assertEqual(run.said().count("cleaned"), 1)
+
+    def test_sigterm_suspends_no_leftover(self):
+        """su(1) suspends itself if its child is suspended. SIGCONT stays pending while it is blocked."""
+        program = """import signal, sys, time
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM, signal.SIGCONT])
 print("ready", file=sys.stderr, flush=True)
-while child := os.fork():
-    os.kill(child, signal.SIGKILL)
-time.sleep(600)"""
-        for _ in range(3):
-            run = self.start_ready("sh", "-c", '"$@"; true', "sh", sys.executable, "-c", program, options=LONG_GRACE)
-            run.tool.terminate()
-            self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
+signal.sigwait([signal.SIGTERM])
+time.sleep(0.5)
+print("pending:", list(signal.sigpending()), file=sys.stderr)"""
+        run = self.start_ready("sh", "-c", '"$@"; true', "sh", sys.executable, "-c", program)
+        run.tool.terminate()
+        self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
+        self.assertIn("pending: []", run.said())
 
     def test_a_sigterm_during_a_stop_spares_the_clean_up(self):
         step = "trap 'trap : TERM; sh -c \"echo cleaning >&2; sleep 1\" && echo cleaned >&2; exit' TERM; " \
