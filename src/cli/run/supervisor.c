@@ -71,7 +71,7 @@ struct supervisor {
     enum { SIGNALS_MAY_FOLLOW, SIGNALS_REQUESTED, SIGNALS_COMPLETE } signals; /* RUN_FLUSH */
 
     int orphans_signal;     /* see end_leftovers(); 0: none */
-    uint64_t orphans_at_ms; /* the end of their grace period; 0: it is over */
+    uint64_t orphans_at_ms; /* the end of their grace period; 0: none runs */
 };
 
 /* ---- Locks of outer `fencelock run` commands ---- */
@@ -344,13 +344,18 @@ static void end_leftovers(struct supervisor *s, int signal)
     s->orphans_at_ms = fl_boot_ms() + s->grace_ms;
 }
 
-/* After the grace period this acts in every turn, because each exit may leave new orphans. */
+/* Each later event, such as an exit, may leave new orphans, and so starts another grace period. A
+ * child that a shell has only just forked still has the shell's trap, and would lose the signal. */
 static void end_orphans_if_due(struct supervisor *s)
 {
-    if (s->orphans_signal == 0 || fl_boot_ms() < s->orphans_at_ms)
+    if (s->orphans_signal == 0)
         return;
-    s->orphans_at_ms = 0;
-    descendants_signal_orphans(s->orphans_signal, stop_deadline_ms(s));
+    if (s->orphans_at_ms == 0) {
+        s->orphans_at_ms = fl_boot_ms() + s->grace_ms;
+    } else if (fl_boot_ms() >= s->orphans_at_ms) {
+        s->orphans_at_ms = 0;
+        descendants_signal_orphans(s->orphans_signal, stop_deadline_ms(s));
+    }
 }
 
 /* ---- Events ---- */

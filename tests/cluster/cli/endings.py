@@ -88,6 +88,13 @@ class Stops(Case):
         self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
         self.assertIn("cleaned", run.said())
 
+    def test_an_orphan_that_starts_after_the_grace_period_has_time_to_reset_its_parents_trap(self):
+        handler = "sleep 3.5; trap '' TERM; (sleep 0.05; trap - TERM; exec sleep 600) & exit"
+        step = f"trap \"{handler}\" TERM; sh -c 'echo ready >&2; exec sleep 600' & wait"
+        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', step, options=[*LONG_TTL, "--grace", "2s"])
+        run.tool.terminate()
+        self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
+
     def test_a_leftover_and_the_clean_up_that_it_waits_for_get_no_signal_after_the_grace_period(self):
         run = self.start_ready("sh", "-c", 'sh -c "$0"; true', self.CLEANS_UP, options=["--grace", "100ms"])
         run.tool.terminate()
