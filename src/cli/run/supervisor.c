@@ -25,6 +25,9 @@
 #define KILL_PATIENCE_MS 1000
 #define KILL_TURN_MS     20
 #define GRACE_MS_MAX     2000u /* the default is ttl / 5, at most this */
+/* How many grace periods an orphan has, see end_leftovers(). One is too few: su(1) kills its child
+ * after the default of 2 s, and so makes an orphan of a clean-up that still runs. */
+#define ORPHAN_GRACES 5
 
 /* Exit codes that mean "cut short": of timeout(1), and of a shell after a signal from 1 to 64. */
 #define EXIT_TIMED_OUT  124
@@ -71,7 +74,7 @@ struct supervisor {
     enum { SIGNALS_MAY_FOLLOW, SIGNALS_REQUESTED, SIGNALS_COMPLETE } signals; /* RUN_FLUSH */
 
     int orphans_signal;     /* see end_leftovers(); 0: none */
-    uint64_t orphans_at_ms; /* the end of their grace period; 0: none runs */
+    uint64_t orphans_at_ms; /* when they get it; 0: no wait runs */
 };
 
 /* ---- Locks of outer `fencelock run` commands ---- */
@@ -334,24 +337,29 @@ static void signal_all(const struct supervisor *s, int signal)
     descendants_signal(signal, s->kill_at_ms != 0 ? s->kill_at_ms : stop_deadline_ms(s));
 }
 
+static void start_wait_for_orphans(struct supervisor *s)
+{
+    s->orphans_at_ms = fl_boot_ms() + (uint64_t)ORPHAN_GRACES * s->grace_ms;
+}
+
 /* Asks the processes to end that have outlived the command. No SIGKILL follows, so a process that
  * its parent started just before the signal would keep the lock. Therefore orphans get the signal
- * too, but only after the grace period, because a handler may have started them to clean up. */
+ * too, but only after a wait, because a handler may have started them to clean up. */
 static void end_leftovers(struct supervisor *s, int signal)
 {
     signal_all(s, signal);
     s->orphans_signal = signal;
-    s->orphans_at_ms = fl_boot_ms() + s->grace_ms;
+    start_wait_for_orphans(s);
 }
 
-/* Each later event, such as an exit, may leave new orphans, and so starts another grace period. A
- * child that a shell has only just forked still has the shell's trap, and would lose the signal. */
+/* Each later event, such as an exit, may leave new orphans, and so starts another wait. A child
+ * that a shell has only just forked still has the shell's trap, and would lose the signal. */
 static void end_orphans_if_due(struct supervisor *s)
 {
     if (s->orphans_signal == 0)
         return;
     if (s->orphans_at_ms == 0) {
-        s->orphans_at_ms = fl_boot_ms() + s->grace_ms;
+        start_wait_for_orphans(s);
     } else if (fl_boot_ms() >= s->orphans_at_ms) {
         s->orphans_at_ms = 0;
         descendants_signal_orphans(s->orphans_signal, stop_deadline_ms(s));

@@ -81,21 +81,21 @@ class Stops(Case):
         run.tool.terminate()
         self.assertEqual(run.tool.wait(PATIENCE), 0)
 
-    def test_a_clean_up_in_the_background_has_the_grace_period(self):
-        step = "trap '(sleep 1; echo cleaned >&2) & exit' TERM; sh -c 'echo ready >&2; exec sleep 600' & wait"
-        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', step, options=LONG_GRACE)
+    def test_an_orphaned_clean_up_may_outlast_the_grace_period(self):
+        step = "trap '(sleep 3; echo cleaned >&2) & exit' TERM; sh -c 'echo ready >&2; exec sleep 600' & wait"
+        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', step, options=["--grace", "2s"])
         run.tool.terminate()
         self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
         self.assertIn("cleaned", run.said())
 
-    def test_an_orphan_that_starts_after_the_grace_period_has_time_to_reset_its_parents_trap(self):
+    def test_a_late_orphan_has_time_to_reset_its_parents_trap(self):
         handler = "sleep 3.5; trap '' TERM; (sleep 0.05; trap - TERM; exec sleep 600) & exit"
         step = f"trap \"{handler}\" TERM; sh -c 'echo ready >&2; exec sleep 600' & wait"
-        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', step, options=[*LONG_TTL, "--grace", "2s"])
+        run = self.start_ready("sh", "-c", 'sh -c "$0"; true', step, options=[*LONG_TTL, "--grace", "400ms"])
         run.tool.terminate()
         self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
 
-    def test_a_leftover_and_the_clean_up_that_it_waits_for_get_no_signal_after_the_grace_period(self):
+    def test_a_leftover_and_the_clean_up_that_it_waits_for_are_not_signalled_as_orphans(self):
         run = self.start_ready("sh", "-c", 'sh -c "$0"; true', self.CLEANS_UP, options=["--grace", "100ms"])
         run.tool.terminate()
         self.assertEqual(run.tool.wait(PATIENCE), -signal.SIGTERM)
