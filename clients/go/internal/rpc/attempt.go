@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net"
 	"time"
 
@@ -38,10 +40,18 @@ func (c *Channel) noteFailure(endpoint string, err error) {
 		code = fault.TLS
 	}
 	// A wrong certificate needs a person, so a node that happens to be down must not hide it.
-	if code == fault.TLS || !fault.Has(c.failure, fault.TLS) || endpoint == c.failedAt {
+	if code == fault.TLS || !fault.Has(c.failure, fault.TLS) || endpoint == c.failedAt && !c.mayHideAlert(err) {
 		c.failure, c.failedAt = fault.New(code, "", "no endpoint can be reached: %s: %v", endpoint, err), endpoint
 	}
 	c.wakeCallers()
+}
+
+// mayHideAlert says whether a server just hung up on a client without TLS. A server with TLS does so after its alert,
+// and Windows drops an unread alert if the client's next write causes a reset.
+func (c *Channel) mayHideAlert(err error) bool {
+	var failed *net.OpError
+	isEOF := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	return c.settings.TLS == nil && (isEOF || errors.As(err, &failed) && failed.Op == "read")
 }
 
 // Each round begins with another address of the host: one of them may be silent.

@@ -2,12 +2,14 @@ package rpc
 
 import (
 	"context"
+	"io"
 	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
 	"github.com/fencelock/fencelock/clients/go/internal/settings"
 )
 
@@ -56,5 +58,25 @@ func TestASilentEndpointMayBeAStalledServer(t *testing.T) {
 	c := NewChannel(ctx, &settings.Settings{}, NewResolver(ctx, time.Second), endpoints{silent.Addr().String()})
 	if _, err := c.Connect(ctx); err == nil || !strings.Contains(c.Failure().Error(), "stalled") {
 		t.Fatal(c.Failure())
+	}
+}
+
+func TestAHangUpDoesNotHideThatTheServerRequiresTLS(t *testing.T) {
+	const endpoint = "node:7400"
+	ctx, giveUp := context.WithCancel(context.Background())
+	defer giveUp()
+	c := NewChannel(ctx, &settings.Settings{}, NewResolver(ctx, time.Second), endpoints{endpoint})
+	isTLSAfter := func(err error) bool {
+		c.locked(func() { c.noteFailure(endpoint, err) })
+		return fault.Has(c.Failure(), fault.TLS)
+	}
+	for _, err := range []error{fault.New(fault.TLS, "", "the server requires TLS"), io.ErrUnexpectedEOF,
+		&net.OpError{Op: "read", Err: net.ErrClosed}} {
+		if !isTLSAfter(err) {
+			t.Fatalf("after %v: %v", err, c.Failure())
+		}
+	}
+	if isTLSAfter(&net.OpError{Op: "dial", Err: net.ErrClosed}) {
+		t.Fatal("the server is gone, but:", c.Failure())
 	}
 }
