@@ -3,7 +3,7 @@ The machine's disk is in memory, and grows to about 7 GB."""
 import shutil
 import unittest
 
-from rig import ROOT, output, run
+from rig import ROOT, output, run, wait_for
 from machines import Machine, Site, main
 
 # With this machine's network, for apt. systemd would start a service in the private network of the machine.
@@ -31,6 +31,8 @@ class NoServices(unittest.TestCase):
         self.call("apt-get", "install", "-qy", "--no-install-recommends", package)
 
     def services(self):
+        # A package's script may use su(1). systemd ends that user's manager 10 s after the user's last process.
+        wait_for(lambda: "user@" not in self.machine.sh(RUNNING), "the end of the sessions of su")
         return {"enabled": set(self.machine.sh(ENABLED).split()), "running": set(self.machine.sh(RUNNING).split())}
 
     def test_the_services_of_the_machine_stay_the_same(self):
