@@ -97,8 +97,9 @@ class Session:
                 time.sleep(0.02)
 
     def keep(self):
-        while not self.stopping.wait(self.ttl_ms / 3000):
-            sent = now()
+        pause = period = self.ttl_ms / 3000
+        while not self.stopping.wait(pause):
+            sent, pause = now(), period
             try:
                 self.stub().KeepAlive(session_id=self.id, timeout=self.ttl_ms / 6000)
                 self.renewed(sent)
@@ -109,8 +110,7 @@ class Session:
                     self.lost_at = now()
                     return
                 self.at += 1
-                if not self.stopping.is_set():
-                    self.stopping.wait(0.05)
+                pause = period / 10  # after whole periods, two silent endpoints in a row would cost the session
 
     def acquire(self, name, wait_ms=0, request_id=None, **more):
         request_id = request_id or int.from_bytes(os.urandom(6), "big") + 1
