@@ -41,6 +41,7 @@ REWORDED = {
 RACY = {"TestLeadersFollowEachOther"}
 # Fields of the first release that 0.1.0 had dropped, and that later releases have again.
 LACKED = {"4a3fb76": {"json acquire .keeper: number", "json describe .closed_for_ms: number"}}
+JUNIT = "org.junit.runner.JUnitCore"
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", *interface.packages.TARGETS]
 
@@ -78,7 +79,9 @@ class Case(unittest.TestCase):
             sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
             cases = set(re.findall(r"def (test_\w+)", sources)) - left_out
             python += [f"-k*.{case}" for case in cases]
-            tests["client_java"]["cmd"] += java_filter(build, left_out)
+            java = tests["client_java"]["cmd"]  # since 0.6.0 a script, which adds the main class after its arguments
+            place = java.index(JUNIT) if JUNIT in java else len(java)
+            java[place:place] = java_filter(build, left_out)
         # A released tree has no git history, from which its tests could read the releases before it.
         inherited = {**os.environ, "FENCELOCK_RELEASES": released.CACHE}
         for name in USERS:
