@@ -28,6 +28,8 @@ jobs:
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: make test test-extra
+        env:
+          FENCELOCK_REQUIRE_HISTORY: "1"
 
   # `docker compose up --wait` on the official base image, a lock, and a reload.
   compose:

@@ -9,6 +9,7 @@ import unittest
 import fencelock
 from case import Case
 from clients.conformance import pages
+from releases import released
 
 HELPERS = """
 import asyncio
@@ -29,8 +30,18 @@ def pay(number):
 
 @unittest.skipUnless(importlib.util.find_spec("pytest"), "this Python has no pytest")
 class Page(Case):
+    def examples(self, of_releases):
+        return pages.examples("python", "python", self.node.endpoints, of_releases)
+
     def test_each_example_runs(self):
-        examples = pages.examples("python", "python", self.node.endpoints)
+        self.check_all(self.examples(of_releases=False))
+
+    def test_each_example_of_an_earlier_release_runs(self):
+        released.need_history()
+        todays = {example.code for example in self.examples(of_releases=False)}
+        self.check_all([example for example in self.examples(of_releases=True) if example.code not in todays])
+
+    def check_all(self, examples):
         self.assertGreater(len(examples), 5)
         for title, code in examples:
             if not title.startswith((*pages.NEED_A_DATABASE, "Repeat after a pause")):
