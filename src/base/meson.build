@@ -9,6 +9,7 @@ base_lib = static_library('fencelock-base', files(
     'clock.c',
     'codec.c',
     'conf.c',
+    'duration.c',
     'endpoint.c',
     'error.c',
     'file.c',

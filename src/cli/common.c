@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/duration.h"
 #include "base/file.h"
 #include "base/str.h"
 #include "base/value.h"
@@ -314,25 +315,7 @@ bool cli_parse_and_connect(struct cli_common *common, int argc, char **argv,
 
 const char *cli_format_duration(uint64_t ms, char *out)
 {
-    static const struct {
-        uint64_t ms;
-        const char *unit;
-    } units[] = {{86400000, "d"}, {3600000, "h"}, {60000, "min"}, {1000, "s"}};
-
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-        uint64_t whole = ms / units[i].ms;
-
-        if (whole == 0)
-            continue;
-        if (i == 3 || ms % units[i].ms / units[i + 1].ms == 0)
-            snprintf(out, 32, "%" PRIu64 " %s", whole, units[i].unit);
-        else
-            snprintf(out, 32, "%" PRIu64 " %s %u %s", whole, units[i].unit,
-                     (uint8_t)(ms % units[i].ms / units[i + 1].ms), units[i + 1].unit);
-        return out;
-    }
-    snprintf(out, 32, "%" PRIu64 " ms", ms);
-    return out;
+    return fl_duration_format(ms, out);
 }
 
 const char *cli_mode_text(int mode)
