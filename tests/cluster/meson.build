@@ -100,6 +100,7 @@ cluster_tests = {
     'http/json_mapping': [5],
     'manual/examples': [20, [payout_worker, example_programs['catalog'], example_programs['leader'], example_programs['permits']]],
     'manual/pipelines': [30],
+    'manual/run_recipes': [15],
     'manual/tutorial': [15],
     'placement/half_moved': [15],
     'placement/many_teams': [10],
