@@ -12,6 +12,7 @@ from . import _native
 from ._arguments import native_members, text
 from ._call import Call, Query
 from ._connection import Connection
+from ._duration import format_duration
 from ._errors import ClientClosed, Commit, LockLost, LockTimeout, LostAfterCommit, error_from
 from ._listeners import Listener, Listeners
 from ._native import lib
@@ -200,7 +201,8 @@ class Hold(Query):
         if remaining == 0:
             raise self.lost()
         if not remaining > need:
-            raise self.lost(otherwise=f"the lock is valid for only {remaining:.3f} s more, but {need:g} s are needed")
+            raise self.lost(otherwise=f"the lock is valid for only {format_duration(remaining)} more, "
+                                      f"but {format_duration(need)} are needed")
 
     # ---- On the library's callback thread ----
 

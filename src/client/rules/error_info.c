@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/duration.h"
 #include "base/str.h"
 
 const struct fl_error_info fl_error_none;
@@ -81,7 +82,7 @@ void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
     const char *reason = code == FL_E_HELD ? "HELD" : "TIMED_OUT";
     const char *client = holder->client[0] != '\0' ? holder->client : "another session";
     uint64_t token = holder->token != 0 ? holder->token : holder->fast_token.value;
-    char value[160];
+    char value[160], time[FL_DURATION_TEXT_SIZE];
 
     fl_str_escape(fl_str_from(holder->value), value, sizeof value);
     if (holder->kind == FL_HOLD_RESERVED)
@@ -89,8 +90,8 @@ void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
                      "%s is reserved by %s, which is waiting for the other locks of its set", name,
                      client);
     else if (holder->kind == FL_HOLD_MIN_HOLD || holder->kind == FL_HOLD_LOCK_DELAY)
-        fl_error_set(error, code, reason, "%s is blocked for another %" PRIu64 " s by the %s of %s",
-                     name, (holder->lease_left_ms + 999) / 1000,
+        fl_error_set(error, code, reason, "%s is blocked for another %s by the %s of %s", name,
+                     fl_duration_format((holder->lease_left_ms + 999) / 1000 * 1000, time),
                      holder->kind == FL_HOLD_MIN_HOLD ? "minimum hold" : "lock delay", client);
     else if (token == 0) /* release 0.1.0 does not say which */
         fl_error_set(error, code, reason,
@@ -98,9 +99,8 @@ void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
                      "ended, or other clients are waiting",
                      name);
     else
-        fl_error_set(error, code, reason,
-                     "%s has been held by %s for %" PRIu64 " ms (token %" PRIu64 "%s)%s%s", name,
-                     client, holder->held_for_ms, token,
+        fl_error_set(error, code, reason, "%s has been held by %s for %s (token %" PRIu64 "%s)%s%s",
+                     name, client, fl_duration_format(holder->held_for_ms, time), token,
                      holder->kind == FL_HOLD_LEASE ? ", a lease" : "", value[0] != '\0' ? ": " : "",
                      value);
     error->holder = *holder;

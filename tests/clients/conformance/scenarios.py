@@ -420,6 +420,15 @@ def a_minimum_hold_outlasts_the_release(s):
 
 
 @scenario
+def a_refusal_gives_its_durations_in_the_units_of_describe(s):
+    client = s.client()
+    lock = s.acquire(client, min_hold=210 * MINUTE).ok()
+    s.wait_for(lambda: " s (token" in s.acquire(client).fails("LockTimeout")["message"], "a hold of a second")
+    lock("release").ok()
+    s.acquire(client).fails("LockTimeout", "blocked for another 3 h ")
+
+
+@scenario
 def a_minimum_hold_outlasts_the_closing_of_its_client(s):
     client = s.client()
     s.acquire(client, min_hold=9 * MINUTE).ok()

@@ -76,7 +76,7 @@ public class ClientTest {
                 }
             }));
             lock.check(NO_WAIT);
-            assertTrue(assertThrows(LockLost.class, () -> lock.check(Duration.ofHours(1))).getMessage().contains("are needed"));
+            assertTrue(assertThrows(LockLost.class, () -> lock.check(Duration.ofHours(1))).getMessage().contains("1 h are needed"));
             takeAway("taken", lock.token());
             assertTrue(causes.take().contains("ops: test"));
             assertFalse(lock.isValid(NO_WAIT));

@@ -71,7 +71,7 @@ test("the loss of a lock interrupts the work", async () => {
     await takeAway("taken");
     await sleep(1e9, null, { signal: lock.signal });
   }), isOperator);
-  await client.withLock("taken", (lock) => assert.throws(() => lock.check(1e6), /are needed/));
+  await client.withLock("taken", (lock) => assert.throws(() => lock.check(1e6), /but 16 min 40 s are needed/));
 });
 
 test("bad arguments are named", async () => {

@@ -80,7 +80,7 @@ func TestALossCancelsTheWork(t *testing.T) {
 	client := connect(t, fencelock.Options{})
 	failure := errors.New("payment refused")
 	err := client.WithLock(context.Background(), "taken", func(ctx context.Context, lock *fencelock.Lock) error {
-		if err := lock.Check(time.Hour); err == nil || !strings.Contains(err.Error(), "are needed") {
+		if err := lock.Check(time.Hour); err == nil || !strings.Contains(err.Error(), "but 1 h are needed") {
 			t.Error(err)
 		}
 		takeAway(t, lock)

@@ -2,7 +2,6 @@ package fault
 
 import (
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
@@ -50,8 +49,8 @@ func obstacle(holder wire.Holder, block *wire.Block) string {
 	if block.Kind == wire.MinHold {
 		kind = "minimum hold"
 	}
-	return fmt.Sprintf("is blocked for another %.0f s by the %s of %s", math.Ceil(block.Left.Seconds()), kind,
-		clientName(block.Client))
+	left := (block.Left + time.Second - 1).Truncate(time.Second)
+	return fmt.Sprintf("is blocked for another %s by the %s of %s", FormatDuration(left), kind, clientName(block.Client))
 }
 
 func heldBy(holder wire.Holder) string {
@@ -62,7 +61,7 @@ func heldBy(holder wire.Holder) string {
 	if quoted := fmt.Sprintf("%.150q", holder.Value); holder.Value != "" {
 		value = ": " + quoted[1:len(quoted)-1]
 	}
-	return fmt.Sprintf("has been held by %s for %d ms (token %d%s)%s", clientName(holder.Client), holder.HeldFor.Milliseconds(),
+	return fmt.Sprintf("has been held by %s for %s (token %d%s)%s", clientName(holder.Client), FormatDuration(holder.HeldFor),
 		wire.Token(holder.Token, holder.FastToken), kind, value)
 }
 

@@ -377,7 +377,7 @@ func (s *Session) leaveSilentStream(silent time.Duration) {
 	if s.kept.state == down && s.stream.Keep() {
 		s.kept, s.progress, s.leftSeq = s.progress, progress{}, s.seq
 	}
-	err := fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %d ms", silent.Milliseconds())
+	err := fault.New(fault.Unreachable, "SILENT", "the endpoint did not answer for %s", fault.FormatDuration(silent))
 	if silent == s.options.TTL/6 {
 		err.Message += " (a sixth of the TTL)"
 	}

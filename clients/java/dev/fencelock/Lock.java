@@ -16,7 +16,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 
@@ -144,8 +143,8 @@ public final class Lock implements AutoCloseable {
             return;
         Duration remaining = remaining();
         if (!remaining.isZero())
-            throw record.refuse(new LockLost("%s: the lock is valid for only %d ms more, but %d ms are needed".formatted(name(),
-                remaining.toMillis(), TimeUnit.MILLISECONDS.convert(need))));
+            throw record.refuse(new LockLost("%s: the lock is valid for only %s more, but %s are needed".formatted(name(),
+                Durations.format(remaining), Durations.format(need))));
         throw record.refuse(loss().map(this::lost).orElseGet(() -> new LockLost(name() + " was released or has expired")));
     }
 

@@ -142,7 +142,8 @@ final class JobLock {
     }
 
     private void expire(Duration atMost) {
-        String reason = "the job has outlasted its lockAtMostFor of " + atMost.toMillis() + " ms";
+        String limit = atMost.toString().replace("PT", "").replace("H", " h ").replace("M", " min ").replace("S", " s");
+        String reason = "the job has outlasted its lockAtMostFor of " + limit.strip();
         boolean isFirst = !isLossLogged.getAndSet(true); // the listener logs nothing once the job has finished
         lock.markOverdue(reason);
         lock.closeAsync();
