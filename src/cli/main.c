@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/process.h"
+#include "base/value.h"
 #include "cli/cli.h"
 
 static const struct group {
@@ -68,6 +69,25 @@ static const struct cli_command *find_command(const char *name)
     return NULL;
 }
 
+/* Also knows the commands that people type from their habits with etcdctl and consul. */
+static const char *advice_for_unknown(const char *name)
+{
+    static const struct {
+        const char *names, *advice;
+    } habits[] = {
+        {"lock", ": to run a command under a lock, use \"fencelock run NAME -- COMMAND\""},
+        {"unlock",
+         ": use \"fencelock release\", or \"fencelock force-release\" for a stuck holder"},
+        {"list", ": use \"fencelock ls\""},
+        {"member members", ": use \"fencelock node\", as in \"fencelock node ls\""},
+    };
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(habits); i++)
+        if (fl_value_is(fl_str_from(name), habits[i].names))
+            return habits[i].advice;
+    return name[0] == '-' ? ": put options after the command" : "";
+}
+
 int main(int argc, char **argv)
 {
     struct cli_common common = CLI_COMMON_INIT(NULL);
@@ -95,8 +115,7 @@ int main(int argc, char **argv)
     if (common.command == NULL) {
         fl_hide_credentials(argv[1]);
         fprintf(stderr, "fencelock: unknown command: %.*s%s\nSee: fencelock --help\n",
-                (int)strcspn(argv[1], "="), argv[1],
-                argv[1][0] == '-' ? ": put options after the command" : "");
+                (int)strcspn(argv[1], "="), argv[1], advice_for_unknown(argv[1]));
         return CLI_EXIT_USAGE;
     }
     code = cli_finish(common.command->run(&common, argc - 1, argv + 1));

@@ -104,10 +104,6 @@ void fl_handshake_encode(struct fl_buf *buf, const struct fl_handshake *handshak
 int fl_handshake_decode(const void *data, size_t len, struct fl_handshake *ret_handshake);
 /* Why fl_handshake_decode() refused these bytes, for a log. */
 const char *fl_handshake_refusal(const void *data, size_t len);
-/* What to add to the reason when a node accepted our connection, and closed it without a greeting.
- */
-#define FL_HANDSHAKE_SILENT_HINT                                                                   \
-    " (if it runs the earlier release a5448a7, see `fencelock convert --help`)"
 
 /* Checks the cluster and the IDs in a greeting, and returns an enum fl_peer_verdict. `self` is our
  * server ID (0: a gateway), `expected` the server or node ID that we connected to (0: any). */

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/output.h"
 #include "core/command.h"
+#include "net/address.h"
 #include "net/dialer.h"
 #include "protocol/calls.h"
 #include "raft/formation.h"
@@ -180,13 +181,29 @@ static enum fl_presence presence_of(const struct fl_conn *conn, int error)
     return error == FL_E_TIMEOUT ? FL_PRESENCE_HANGS : FL_PRESENCE_CLOSES;
 }
 
+/* Debian's /etc/hosts maps the machine's own name to 127.0.1.1, where a node may not listen. */
+static bool is_name_for_loopback(const char *address, const char *tried)
+{
+    return fl_address_is_loopback(tried) && !fl_address_is_loopback(address) &&
+           strncmp(address, "localhost:", strlen("localhost:")) != 0;
+}
+
+static const char *advice_for(const struct probe_peer *peer, const struct fl_conn *conn, int error)
+{
+    if (peer->was_open && error == FL_E_CLOSED && peer->probe->prober->tls == NULL)
+        return "; if it uses TLS, pass a node's --config";
+    if (!fl_conn_has_connected(conn) &&
+        is_name_for_loopback(peer->node->address, fl_conn_peer(conn)))
+        return ". On this machine, that name stands for a loopback address. If the node is "
+               "running, "
+               "give the name the address of its peer_listen in /etc/hosts";
+    return "";
+}
+
 static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
 {
     struct probe_peer *peer = ctx;
     struct fl_probed *node = peer->node;
-    const char *hint = peer->probe->prober->tls != NULL
-                           ? FL_HANDSHAKE_SILENT_HINT
-                           : "; if it uses TLS, pass a node's --config" FL_HANDSHAKE_SILENT_HINT;
 
     peer->connection = NULL;
     if (node->sighting.presence == FL_PRESENCE_NODE)
@@ -194,7 +211,7 @@ static void on_close(struct fl_framed *c, void *ctx, int error, const char *why)
     node->sighting.presence = presence_of(fl_framed_conn(c), error);
     snprintf(node->why, FL_PROBE_WHY_BYTES, "node %llu at %s does not answer: %s%s",
              (unsigned long long)node->id, node->address, why,
-             peer->was_open && error == FL_E_CLOSED ? hint : "");
+             advice_for(peer, fl_framed_conn(c), error));
 }
 
 static const struct fl_framed_handler handler = {

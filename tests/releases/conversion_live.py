@@ -109,9 +109,8 @@ class LiveConversion(unittest.TestCase):
         self.old.wipe(i)
         del self.old.programs[i]
         self.old.start(i, "--bootstrap")
-        for words in "refused a connection", "cannot reach":
-            wait_for(lambda: any(words in line and "fencelock convert" in line
-                                 for line in self.old.log(i).splitlines()), words)
+        wait_for(lambda: any("refused a connection" in line and "fencelock convert" in line
+                             for line in self.old.log(i).splitlines()), "the refusal")
 
 
 if __name__ == "__main__":

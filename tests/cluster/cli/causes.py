@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import unittest
 
-from rig import DAEMON, TOOL, Bed, Daemon, Redis, free_address, output, run, tool
+from rig import DAEMON, TOOL, Bed, Daemon, Redis, Server, free_address, output, run, tool
 
 SMALL = ["--disk-reserve", "4MiB"]
 NOBODY = 65534
@@ -54,8 +54,47 @@ class WrongEndpoints(Case):
                 self.assertIn(address, done.stderr)
                 self.assertNotIn("no leader", done.stderr)
 
+    def test_a_host_name_shows_the_address_that_was_tried(self):
+        address = free_address()
+        port = address.rpartition(":")[2]
+        said = tool("ls", "--endpoints", f"localhost:{port}", "--timeout", "2s", code=69).stderr
+        self.assertRegex(said, rf"connection refused \(tried (127.0.0.1|\[::1\]):{port}\)")
+        self.assertNotIn("(tried", tool("ls", "--endpoints", address, "--timeout", "200ms", code=69).stderr)
+
+    def test_init_names_the_cure_for_a_host_whose_name_is_loopback(self):
+        (self.dir / "hosts").write_text("127.0.1.1 node1\n")
+        on_debian = ["unshare", "--map-root-user", "--mount", "sh", "-ec", 'mount --bind "$0" /etc/hosts; exec "$@"',
+                     self.dir / "hosts"]
+        if run(*on_debian, "true", code=None).returncode != 0:
+            self.skipTest("needs a mount namespace")
+        port = free_address().rpartition(":")[2]
+        named = self.enterContext(Server(*on_debian, TOOL, "init", f"--peer=1=node1:{port}")).await_log("\n")
+        self.assertRegex(named.log(), rf"tried 127.0.1.1:{port}.*/etc/hosts")
+        numeric = self.enterContext(Server(TOOL, "init", f"--peer=1=127.0.1.1:{port}")).await_log("\n")
+        self.assertNotIn("/etc/hosts", numeric.log())
+
+    def test_a_peer_that_hangs_up_is_not_taken_for_the_first_release(self):
+        peer, own = self.enterContext(socket.create_server(("127.0.0.1", 0))), free_address()
+        node = self.enterContext(Daemon(
+            *SMALL, "--node-id=1", f"--dir={self.dir}/data", "--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0",
+            f"--peer-listen={own}", f"--peer=1={own}", f"--peer=2=127.0.0.1:{peer.getsockname()[1]}"))
+        self.enterContext(peer.accept()[0]).shutdown(socket.SHUT_WR)
+        self.assertNotIn("a5448a7", node.await_log("cannot reach node 2").log())
+
 
 class MistypedArguments(Case):
+    def test_the_command_of_another_service_suggests_ours(self):
+        for theirs, ours in ("lock", "run"), ("unlock", "release"), ("list", "ls"), ("member", "node"):
+            self.assertIn(f'"fencelock {ours}', tool(theirs, "x", code=64).stderr)
+
+    def test_a_repeated_release_exits_as_its_help_says(self):
+        self.acquire("--lease", "1h")
+        copy = shutil.copy(self.file, self.dir / "copy")
+        bed.tool("release", self.file)
+        bed.tool("release", copy)
+        code = re.search(r"already deleted, the exit code is (\d+)", tool("release", "--help").stdout)[1]
+        bed.tool("release", self.file, code=int(code))
+
     def force_release(self, name, token):
         said = bed.tool("force-release", name, "--token", token, "--reason", "stuck", code=76).stderr
         self.assertNotIn("lost", said)
