@@ -75,7 +75,7 @@ NODE_CLAIM = {
 }
 
 JAVA_CLAIM = {
-    "dev/fencelock/FenceStore.java": [
+    "dev/fencelock/Dialect.java": [
         ("accepts_stale_token", "throw StaleToken.error(this, executor, claim, error);", "return;"),
     ],
     "dev/fencelock/Fence.java": [

@@ -1,6 +1,6 @@
 package dev.fencelock;
 
-import dev.fencelock.FenceStore.Claim;
+import dev.fencelock.Dialect.Claim;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -69,6 +69,6 @@ final class EnclosingClaims {
 
     private static String databaseOf(Connection connection) throws SQLException {
         String address = connection.getMetaData().getURL().replaceFirst("\\?.*", "");
-        return FenceStore.of(connection) == FenceStore.MYSQL ? address + " " + connection.getCatalog() : address;
+        return Dialect.of(connection) == Dialect.MYSQL ? address + " " + connection.getCatalog() : address;
     }
 }

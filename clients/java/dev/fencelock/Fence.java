@@ -1,7 +1,7 @@
 package dev.fencelock;
 
-import dev.fencelock.FenceStore.Claim;
-import dev.fencelock.FenceStore.Past;
+import dev.fencelock.Dialect.Claim;
+import dev.fencelock.Dialect.Past;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
@@ -208,13 +208,13 @@ public final class Fence {
      */
     public void claim(Executor executor, FenceStore store) {
         Arguments.required(executor, "executor");
-        Arguments.required(store, "store");
+        Dialect dialect = Arguments.required(store, "store").dialect();
         joining(() -> {
             if (store != FenceStore.SQLITE)
-                store.requireTransaction(executor);
-            send(store, executor, claims, Past.MAY_HAVE_READ, patience());
+                dialect.requireTransaction(executor);
+            send(dialect, executor, claims, Past.MAY_HAVE_READ, patience());
             if (store == FenceStore.SQLITE)
-                store.requireTransaction(executor);
+                dialect.requireTransaction(executor);
         });
     }
 
@@ -227,11 +227,11 @@ public final class Fence {
         joining(() -> {
             if (connection.getAutoCommit())
                 throw FenceException.noTransaction(null);
-            FenceStore store = FenceStore.of(connection);
+            Dialect store = Dialect.of(connection);
             Past past = store.isIdle(connection) ? Past.NOTHING : Past.HAS_CLAIMED;
             if (past == Past.HAS_CLAIMED && claims.stream().anyMatch(Claim::isShared))
                 throw FenceException.inTransaction(null);
-            sendOn(connection, sql -> FenceStore.execute(connection, sql), claims, past, patience());
+            sendOn(connection, sql -> Dialect.execute(connection, sql), claims, past, patience());
         });
     }
 
@@ -279,7 +279,7 @@ public final class Fence {
     }
 
     private <T, E extends Exception> T transact(Connection connection, Query<T, E> work) throws SQLException, E {
-        FenceStore store = FenceStore.of(connection);
+        Dialect store = Dialect.of(connection);
         if (!store.isIdle(connection))
             throw FenceException.inTransaction(null);
         boolean wasAutoCommit = connection.getAutoCommit();
@@ -287,7 +287,7 @@ public final class Fence {
         Runnable unbind = bindToThread(connection);
         T result;
         try {
-            Executor executor = sql -> FenceStore.execute(connection, sql);
+            Executor executor = sql -> Dialect.execute(connection, sql);
             sendOn(connection, executor, claims, Past.NOTHING, Client.FOREVER);
             result = store.callInSavepoint(connection, work);
             // A resource's first claim does not wait for readers, so they check again.
@@ -313,7 +313,7 @@ public final class Fence {
     /** Like {@link #send}, but does not wait for a transaction that is itself waiting for this call. */
     private void sendOn(Connection connection, Executor executor, List<Claim> some, Past past, Duration usualWait)
         throws SQLException {
-        FenceStore store = FenceStore.of(connection);
+        Dialect store = Dialect.of(connection);
         Optional<Claim> conflict = EnclosingClaims.conflictOf(connection, some);
         if (conflict.isEmpty()) {
             send(store, executor, some, past, usualWait);
@@ -326,7 +326,7 @@ public final class Fence {
         }
     }
 
-    private void send(FenceStore store, Executor executor, List<Claim> some, Past past, Duration usualWait)
+    private void send(Dialect store, Executor executor, List<Claim> some, Past past, Duration usualWait)
         throws SQLException {
         if (some.isEmpty())
             return;
@@ -338,7 +338,7 @@ public final class Fence {
                 if (!isInTime)
                     Listeners.warn("the claim of " + String.join(", ", some.stream().map(Claim::resource).toList())
                         + " has waited for " + patience().toSeconds() + " s, and is still waiting because "
-                        + FenceStore.BLOCKER + ". " + store.remedy());
+                        + Dialect.BLOCKER + ". " + store.remedy());
             });
         try {
             store.send(executor, some, past, isLimited ? limit : null);
@@ -374,7 +374,7 @@ public final class Fence {
         if (member.slot() == Lock.NO_SLOT)
             throw needsOwnResource(member.name());
         return Stream.concat(Stream.of(ofName), lock.slots(member.name()).stream()
-            .map(slot -> new Claim(member.name() + FenceStore.SLOT_SEPARATOR + slot, token, false)));
+            .map(slot -> new Claim(member.name() + Dialect.SLOT_SEPARATOR + slot, token, false)));
     }
 
     private static InvalidArgument needsOwnResource(String name) {

@@ -7,7 +7,7 @@ import java.sql.SQLException;
 record PreparingExecutor(Connection connection) implements Fence.Executor {
     @Override
     public void execute(String sql) throws SQLException {
-        FenceStore.execute(connection, sql);
+        Dialect.execute(connection, sql);
     }
 
     void execute(String sql, Object resource, long token) throws SQLException {

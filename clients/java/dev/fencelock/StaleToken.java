@@ -12,13 +12,13 @@ final class StaleToken {
 
     private StaleToken() {}
 
-    static LockLost error(FenceStore store, Fence.Executor executor, FenceStore.Claim claim, Throwable refusal) {
-        long seen = store == FenceStore.SQLITE ? seenBySqlite(executor, claim.resource()) : seenIn(refusal);
+    static LockLost error(Dialect store, Fence.Executor executor, Dialect.Claim claim, Throwable refusal) {
+        long seen = store == Dialect.SQLITE ? seenBySqlite(executor, claim.resource()) : seenIn(refusal);
         String text = claim.resource() + ": the database has seen a higher token than " + claim.token();
         if (seen > claim.token())
             text += ", namely " + seen;
         if (seen - claim.token() >= OTHER_CLUSTER_GAP)
-            text += ". The token in " + (store == FenceStore.POSTGRESQL ? "fencelock.fence" : "fencelock_fence")
+            text += ". The token in " + (store == Dialect.POSTGRESQL ? "fencelock.fence" : "fencelock_fence")
                 + " is probably from another cluster, for example because a test wrote it or the database is a copy of "
                 + "production: see docs/reference/stores.md#tokens-of-another-cluster";
         return new LockLost(text, refusal).withCommit(Commit.NOT_COMMITTED);
@@ -36,7 +36,7 @@ final class StaleToken {
     private static long seenBySqlite(Fence.Executor executor, String resource) {
         try {
             executor.execute("SELECT json_extract('0', max(token) || ' has been seen') FROM fencelock_fence, (SELECT "
-                + FenceStore.SQLITE.literal(resource) + " AS name) WHERE resource IN (name, CAST(name AS BLOB))");
+                + Dialect.SQLITE.literal(resource) + " AS name) WHERE resource IN (name, CAST(name AS BLOB))");
             return 0;
         } catch (SQLException | RuntimeException answer) {
             return seenIn(answer);

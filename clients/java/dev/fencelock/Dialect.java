@@ -1,0 +1,261 @@
+package dev.fencelock;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.Comparator;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Locale;
+import java.util.stream.Collectors;
+import java.util.stream.IntStream;
+
+/** How each database is fenced. Programs may switch over {@link FenceStore}, so only this enum can gain a value. */
+enum Dialect {
+    // For a Fence.Executor, a statement has no parameters, no character that drivers take for one, and no result that counts.
+    POSTGRESQL("SELECT fencelock.claim(%s, %s)", "SELECT fencelock.check_shared(%s, %s)",
+        List.of("FL001"), List.of("3F000", "42883"), List.of("25P01", "25P02", "3B001"), List.of("55P03")),
+    MYSQL("CALL fencelock_claim(%s, %s)", "CALL fencelock_check_shared(%s, %s)",
+        List.of("32001"), List.of("1305"), List.of("1305"), List.of("1205")),
+    // The shared check overflows for a higher token. The reader then keeps this snapshot, and needs no write lock.
+    SQLITE("INSERT INTO fencelock_claim VALUES (%s, %s)",
+        "SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT %s AS name) "
+            + "WHERE resource IN (name, CAST(name AS BLOB)) AND token > %s",
+        List.of("fencelock: stale token", "integer overflow"), List.of("no such table"), List.of("no such savepoint"),
+        List.of("database is locked"));
+
+    /** What the transaction has done before its claims. */
+    enum Past { NOTHING, MAY_HAVE_READ, HAS_CLAIMED }
+
+    record Claim(String resource, long token, boolean isShared) implements Comparable<Claim> {
+        /** Sorts claims in byte order. All client libraries claim in this order, which prevents deadlocks. */
+        @Override
+        public int compareTo(Claim other) {
+            return Arrays.compareUnsigned(resource.getBytes(UTF_8), other.resource.getBytes(UTF_8));
+        }
+    }
+
+    static final String BLOCKER = "another transaction has the fence row locked. That transaction belongs to a paused "
+        + "holder, or was left open after its lock was released";
+    /** Between a name and its slot. No lock name has a control character. */
+    static final String SLOT_SEPARATOR = "\u001f";
+    private static final int MYSQL_RESOURCE_MAX = 512;
+    private static final int SQLITE_ARGUMENTS_MAX = 100;
+    private static final Duration LIMIT_MAX = Duration.ofMillis(Integer.MAX_VALUE); // of PostgreSQL
+    private static final String ACTIVE_SQL_TRANSACTION = "25001";
+    private static final List<String> UNCLAIMED = List.of("FL002", "32002");
+    private static final List<String> MYSQL_CANNOT_PREPARE = List.of("1295");
+    private static final List<String> MYSQL_OUTSIDE = List.of("32008"); // of fencelock_require_transaction()
+
+    private final String claimSql;
+    private final String checkSharedSql;
+    private final List<String> stale;
+    private final List<String> noKit;
+    private final List<String> ended;
+    private final List<String> blocked;
+
+    Dialect(String claimSql, String checkSharedSql, List<String> stale, List<String> noKit, List<String> ended,
+        List<String> blocked) {
+        this.claimSql = claimSql;
+        this.checkSharedSql = checkSharedSql;
+        this.stale = stale;
+        this.noKit = noKit;
+        this.ended = ended;
+        this.blocked = blocked;
+    }
+
+    static Dialect of(Connection connection) throws SQLException {
+        String product = connection.getMetaData().getDatabaseProductName();
+        return switch (product) {
+            case "PostgreSQL" -> POSTGRESQL;
+            case "MySQL", "MariaDB" -> MYSQL;
+            case "SQLite" -> SQLITE;
+            default -> throw new InvalidArgument("connection",
+                "there is no fence for " + product + ": use PostgreSQL, MySQL or SQLite");
+        };
+    }
+
+    /**
+     * JDBC does not say whether a transaction is in progress, but its access mode can be set only before. SQLite cannot tell,
+     * and refuses a claim from an outdated snapshot by itself.
+     */
+    boolean isIdle(Connection connection) throws SQLException {
+        try {
+            if (this == POSTGRESQL)
+                connection.setReadOnly(connection.isReadOnly());
+            else if (this == MYSQL)
+                execute(connection, connection.isReadOnly() ? "SET TRANSACTION READ ONLY" : "SET TRANSACTION READ WRITE");
+            return true;
+        } catch (SQLException error) {
+            if (ACTIVE_SQL_TRANSACTION.equals(error.getSQLState()))
+                return false;
+            throw error;
+        }
+    }
+
+    /** In SQLite, call it after the claim, with which a driver can begin the transaction. */
+    void requireTransaction(Fence.Executor executor) throws SQLException {
+        try {
+            executor.execute(this == SQLITE ? "BEGIN" : "SAVEPOINT fencelock_probe");
+            executor.execute(this == SQLITE ? "ROLLBACK" : "RELEASE SAVEPOINT fencelock_probe");
+        } catch (SQLException | RuntimeException error) {
+            if (this == SQLITE && reports(error, List.of("cannot start a transaction within")))
+                return;
+            if (reports(error, this == SQLITE ? List.of("no transaction is active") : ended)) // each on its own connection
+                throw FenceException.noTransaction(error);
+            if (this != MYSQL || !reports(error, MYSQL_CANNOT_PREPARE))
+                throw error;
+            requireTransactionByKit(executor);
+        }
+        if (this == SQLITE)
+            throw FenceException.noTransaction(null);
+    }
+
+    private void requireTransactionByKit(Fence.Executor executor) throws SQLException {
+        try {
+            executor.execute("CALL fencelock_require_transaction()");
+        } catch (SQLException | RuntimeException error) {
+            if (reports(error, MYSQL_OUTSIDE))
+                throw FenceException.noTransaction(error);
+            if (reports(error, noKit))
+                throw noKit(error);
+            throw error;
+        }
+    }
+
+    private FenceException noKit(Throwable cause) {
+        String guards = ". Guards may be missing too: check `SELECT * FROM fencelock.guards()` after the load";
+        return new FenceException("NO_KIT", "this database has no fence, or its fence is outdated: load the output of "
+            + "`fencelock fence " + name().toLowerCase(Locale.ROOT) + "`" + (this == POSTGRESQL ? guards : ""), cause);
+    }
+
+    /** {@code limit} can be null. A shorter one of the application stays. SQLite has its busy timeout. */
+    void send(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
+        if (this == SQLITE) // a transaction that has read does not wait for the write lock
+            claims = claims.stream().sorted(Comparator.comparing(Claim::isShared)).toList();
+        boolean setsLimit = limit != null && this != SQLITE;
+        String restore = this == MYSQL ? "SET innodb_lock_wait_timeout = @fencelock_wait"
+            : "SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)";
+        if (setsLimit)
+            executor.execute(limitSql(limit.compareTo(LIMIT_MAX) < 0 ? Math.max(limit.toMillis(), 1) : LIMIT_MAX.toMillis()));
+        try {
+            for (Claim claim : claims)
+                send(executor, claim, past, limit != null);
+        } catch (SQLException | RuntimeException error) {
+            try {
+                if (setsLimit && this != POSTGRESQL) // there the rollback restores it
+                    executor.execute(restore);
+            } catch (SQLException | RuntimeException later) {
+                error.addSuppressed(later);
+            }
+            throw error;
+        }
+        if (setsLimit)
+            executor.execute(restore);
+    }
+
+    /** For a claim that waits for a paused holder. */
+    String remedy() {
+        return switch (this) {
+            case POSTGRESQL -> "Call fencelock.set_idle_timeout() once, so that PostgreSQL ends a paused transaction";
+            case MYSQL -> "Set idle_transaction_timeout (MySQL: wait_timeout), so that the server ends a paused transaction";
+            case SQLITE -> "End the process that has the write lock: SQLite never ends a paused transaction";
+        };
+    }
+
+    private String limitSql(long ms) {
+        if (this == MYSQL)
+            return "SET @fencelock_wait = @@innodb_lock_wait_timeout, "
+                + "innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, " + (ms + 999) / 1000 + ") AS UNSIGNED)";
+        return "SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
+            + "NOT BETWEEN '1ms' AND '%1$sms' THEN set_config('lock_timeout', '%1$s', true) END".formatted(ms);
+    }
+
+    private void send(Fence.Executor executor, Claim claim, Past past, boolean isLimited) throws SQLException {
+        if (this == MYSQL && claim.resource.contains(SLOT_SEPARATOR)
+            && claim.resource.getBytes(UTF_8).length > MYSQL_RESOURCE_MAX)
+            throw new InvalidArgument("lock", "the lock's name and permit number together exceed MySQL's limit of 512 "
+                + "bytes: use a shorter name");
+        String sql = claim.isShared ? checkSharedSql : claimSql;
+        if (past == Past.HAS_CLAIMED)
+            sql = this == MYSQL ? "CALL fencelock_check(%s, %s)" : "SELECT fencelock.check(%s, %s)";
+        else if (past == Past.MAY_HAVE_READ && this == MYSQL)
+            sql = "CALL fencelock_join(%s, %s, " + claim.isShared + ")";
+        try {
+            if (executor instanceof PreparingExecutor preparing)
+                preparing.execute(sql.formatted("?", "?"), this == MYSQL ? claim.resource.getBytes(UTF_8) : claim.resource,
+                    claim.token);
+            else
+                executor.execute(sql.formatted(literal(claim.resource), claim.token));
+        } catch (SQLException | RuntimeException error) {
+            if (reports(error, stale))
+                throw StaleToken.error(this, executor, claim, error);
+            if (reports(error, UNCLAIMED))
+                throw FenceException.inTransaction(error);
+            if (reports(error, noKit))
+                throw noKit(error);
+            if (isLimited && reports(error, blocked))
+                throw new FenceException("BLOCKED", claim.resource + ": the claim timed out because " + BLOCKER
+                    + ". Retry your transaction. " + remedy(), error);
+            throw error;
+        }
+    }
+
+    /** In SQLite, the cast of a blob would depend on the encoding of the database. */
+    String literal(String text) {
+        String hex = HexFormat.of().formatHex(text.getBytes(UTF_8));
+        int[] points = text.codePoints().toArray();
+        return switch (this) {
+            case POSTGRESQL -> "convert_from(decode('" + hex + "', 'hex'), 'UTF8')";
+            case MYSQL -> "X'" + hex + "'";
+            case SQLITE -> IntStream.range(0, points.length)
+                .mapToObj(i -> (i == 0 ? "" : i % SQLITE_ARGUMENTS_MAX == 0 ? ") || char(" : ", ") + points[i])
+                .collect(Collectors.joining("", "char(", ")"));
+        };
+    }
+
+    /** The savepoint disappears with its transaction, so its release proves that the work ended in the one of the claims. */
+    <T, E extends Exception> T callInSavepoint(Connection connection, Fence.Query<T, E> work) throws SQLException, E {
+        execute(connection, "SAVEPOINT fencelock");
+        T result = work.call(connection);
+        try {
+            execute(connection, "RELEASE SAVEPOINT fencelock");
+        } catch (SQLException error) {
+            if (reports(error, ended))
+                throw new FenceException("TRANSACTION_ENDED", "the fenced transaction ended early, because your code "
+                    + "committed, rolled back or caught a database error: later statements were not protected", error);
+            throw error;
+        }
+        return result;
+    }
+
+    void rollBack(Connection connection) throws SQLException {
+        // If SQLite has ended the transaction, its driver fails to roll back, and then commits each later statement.
+        if (this == SQLITE && !connection.getAutoCommit())
+            execute(connection, "SAVEPOINT fencelock"); // begins a transaction if none is open
+        connection.rollback();
+    }
+
+    /** Frameworks wrap the driver's error, also in an SQLException of their own. */
+    private boolean reports(Throwable given, List<String> codes) {
+        return given != null
+            && (given instanceof SQLException error && hasCode(error, codes) || reports(given.getCause(), codes));
+    }
+
+    private boolean hasCode(SQLException error, List<String> codes) {
+        return switch (this) {
+            case POSTGRESQL -> codes.contains(String.valueOf(error.getSQLState()));
+            case MYSQL -> codes.contains(String.valueOf(error.getErrorCode()));
+            case SQLITE -> codes.stream().anyMatch(error.toString()::contains);
+        };
+    }
+
+    static void execute(Connection connection, String sql) throws SQLException {
+        try (var statement = connection.createStatement()) {
+            statement.execute(sql);
+        }
+    }
+}
