@@ -15,17 +15,23 @@ TESTS = toolchain.test_classes("startup")
 DATABASE_JARS = ("-tx-", "jdbc", "-orm-", "hibernate", "-data-", "jooq", "flyway", "mybatis", "aspect", "jpa",
                  "transaction", "persistence", "-sql-", "r2dbc")
 KOTLIN = toolchain.HERE / "kotlin/Beans.kt"
+HIDDEN = toolchain.HERE / "kotlin/Hidden.kt"
 
 
 def kotlin_class_path(class_path):
     jars = toolchain.libraries("kotlin")
 
-    def install(directory):
+    def compile_kotlin(directory, *arguments):
         toolchain.build("java", *toolchain.FRUGAL, "-cp", jars, "org.jetbrains.kotlin.cli.jvm.K2JVMCompiler",
                         "-no-stdlib", "-no-reflect", "-java-parameters", "-jvm-target", "17",
-                        "-cp", f"{jars}:{class_path}", "-d", directory, KOTLIN)
+                        "-cp", f"{jars}:{class_path}", "-d", directory, *arguments)
 
-    classes = installed("java-kotlin-beans", [KOTLIN, KOTLIN.parent / "pom.xml"], install)
+    def install(directory):
+        compile_kotlin(directory, KOTLIN, HIDDEN)
+        (directory / HIDDEN.name).write_text(HIDDEN.read_text().replace("package startup", "package older"))
+        compile_kotlin(directory, "-language-version", "2.2", directory / HIDDEN.name)
+
+    classes = installed("java-kotlin-beans", [KOTLIN, HIDDEN, KOTLIN.parent / "pom.xml"], install)
     return ":".join([str(classes), *(jar for jar in jars.split(":") if "kotlin-stdlib" in jar)])
 
 

@@ -24,10 +24,12 @@ import org.springframework.util.ClassUtils;
 
 /** A method with {@link Locked}, whose annotation and signature have been checked. */
 record LockedMethod(Method method, List<NameTemplate> names, Duration waitFor) {
+    static final String VALUE_CLASS_REMEDY = "Use a data class instead, or a supertype that is not generic";
     private static final Pattern TIME = Pattern.compile("(\\d{1,9})(ms|s|m|h)");
     private static final Map<String, ChronoUnit> UNITS =
         Map.of("ms", ChronoUnit.MILLIS, "s", ChronoUnit.SECONDS, "m", ChronoUnit.MINUTES, "h", ChronoUnit.HOURS);
     private static final String ASYNC = "org.springframework.scheduling.annotation.Async";
+    private static final String SCHEDULED = "org.springframework.scheduling.annotation.Scheduled";
 
     /** Returns null if the method neither has the annotation nor inherits it. */
     static LockedMethod of(Method method, Class<?> bean) {
@@ -82,7 +84,11 @@ record LockedMethod(Method method, List<NameTemplate> names, Duration waitFor) {
         if (obstacles != 0)
             throw refusal(method, "is " + Modifier.toString(obstacles) + ", so Spring cannot intercept it. Make it public "
                 + "and overridable");
-        if (has(method, "org.springframework.scheduling.annotation.Scheduled"))
+        if (has(method, SCHEDULED) && has(method, "net.javacrumbs.shedlock.spring.annotation.SchedulerLock"))
+            throw refusal(method, "is @Scheduled, and already has ShedLock's lock. Move its transaction and @Locked to a method "
+                + "of another bean. With FencelockProvider, you can instead remove @Locked, and begin the transaction with "
+                + "SpringFence.fence(FencelockProvider.currentLock())");
+        if (has(method, SCHEDULED))
             throw refusal(method, "is @Scheduled, so every replica would run it in turn. Use ShedLock with FencelockProvider, "
                 + "or call it from a scheduled method of another bean, and record in the database that the run is done");
         if (KotlinDetector.isSuspendingFunction(method))
@@ -103,8 +109,9 @@ record LockedMethod(Method method, List<NameTemplate> names, Duration waitFor) {
         for (int i = 0; i < method.getParameterCount(); i++) {
             for (Class<?> type : Types.containedIn(ResolvableType.forMethodParameter(method, i, bean), true)) {
                 if (has(type, "jakarta.persistence.Entity") || has(type, "jakarta.persistence.MappedSuperclass"))
-                    throw refusal(method, "takes the entity " + type.getName() + ", which was loaded before the lock and may be "
-                        + "outdated. Pass its ID, and load it inside the method");
+                    throw refusal(method, "takes the entity " + type.getName() + ", which may be outdated if it was loaded "
+                        + "before the lock. Pass its ID, and load it inside the method. For a new entity, pass its values, "
+                        + "and create it inside the method");
             }
         }
     }

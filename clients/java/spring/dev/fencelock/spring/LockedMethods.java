@@ -9,6 +9,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import org.springframework.aop.framework.AopInfrastructureBean;
@@ -39,6 +40,8 @@ public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostPr
     private final Set<String> settled = ConcurrentHashMap.newKeySet();
     /** A locked method of each bean that has one, as seen before other post-processors can hide it. */
     private final Map<String, Method> expected = new ConcurrentHashMap<>();
+    /** Each is logged once, although a bean is examined with and without its proxy. */
+    private final Set<String> warnings = ConcurrentHashMap.newKeySet();
     private ConfigurableListableBeanFactory beans;
 
     /** For Spring. */
@@ -61,13 +64,14 @@ public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostPr
 
     @Override
     public Object postProcessBeforeInitialization(Object bean, String name) {
-        methodsOf(bean).values().stream().findAny().ifPresent(locked -> expected.put(name, locked.method()));
+        methodsOf(bean).values().stream().findAny().ifPresent(locked -> expected.put(nameOf(bean, name), locked.method()));
         return bean;
     }
 
     /** This post-processor has no order, so it runs after Spring has built the bean's proxy. */
     @Override
-    public Object postProcessAfterInitialization(Object bean, String name) {
+    public Object postProcessAfterInitialization(Object bean, String givenName) {
+        String name = nameOf(bean, givenName);
         Map<Method, LockedMethod> methods = methodsOf(bean);
         if (methods.isEmpty() && expected.containsKey(name))
             throw LockedMethod.refusal(expected.get(name), "is in the bean '" + name + "', which a post-processor has replaced "
@@ -94,6 +98,11 @@ public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostPr
                 throw LockedMethod.refusal(missed.method(), "is in the bean '" + name + "', which was created too early to be "
                     + "locked. Inject that bean into your post-processors with @Lazy");
         }
+    }
+
+    /** Libraries such as job factories initialize their objects without a name. */
+    private static String nameOf(Object bean, String name) {
+        return name != null ? name : AopProxyUtils.ultimateTargetClass(bean).getName();
     }
 
     private void refuseLifeCycleMethods(String bean, Collection<LockedMethod> methods) {
@@ -133,7 +142,7 @@ public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostPr
     }
 
     /** Has an entry for each declaration of a method, because a proxy can report any of them. */
-    private static Map<Method, LockedMethod> find(Class<?> proxy, Class<?> target) {
+    private Map<Method, LockedMethod> find(Class<?> proxy, Class<?> target) {
         List<Class<?>> types = Stream.concat(Stream.of(target), Stream.of(proxy.getInterfaces())).flatMap(Types::hierarchyOf)
             .filter(type -> !Proxy.isProxyClass(type)).distinct().toList();
         if (types.stream().flatMap(LockedMethods::declaredIn).noneMatch(LockedMethods::isAnnotated))
@@ -146,7 +155,10 @@ public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostPr
                 throw LockedMethod.refusal(declared, "is implemented by a superclass of " + target.getName() + " that does not "
                     + "know this interface. Override the method in the bean's own class");
         });
-        types.stream().filter(type -> !type.getName().startsWith("java.")).forEach(type -> SelfCalls.refuse(type, methods));
+        Set<String> doubts = new TreeSet<>();
+        types.stream().filter(type -> !type.getName().startsWith("java.")).forEach(type -> SelfCalls.check(type, methods, doubts));
+        methods.values().forEach(locked -> BeanMethod.check(locked.method(), doubts));
+        doubts.stream().filter(warnings::add).forEach(doubt -> Strictness.LOGGER.log(System.Logger.Level.WARNING, doubt));
         return methods;
     }
 

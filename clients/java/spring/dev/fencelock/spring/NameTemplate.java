@@ -4,6 +4,7 @@ import dev.fencelock.InvalidArgument;
 import java.beans.PropertyDescriptor;
 import java.lang.reflect.Method;
 import java.time.LocalDate;
+import java.time.YearMonth;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -14,6 +15,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.springframework.beans.BeanUtils;
 import org.springframework.core.DefaultParameterNameDiscoverer;
+import org.springframework.core.KotlinDetector;
 import org.springframework.core.ResolvableType;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
@@ -25,7 +27,8 @@ final class NameTemplate {
     private static final Pattern PLACEHOLDER = Pattern.compile("(?U)\\{(\\w+(?:\\.\\w+)*)}");
     private static final Pattern EXPRESSION = Pattern.compile("[{}#$]");
     /** Equal values of these types have the same text in every process. */
-    private static final Set<Class<?>> KEY_TYPES = Set.of(String.class, Long.class, Integer.class, UUID.class, LocalDate.class);
+    private static final Set<Class<?>> KEY_TYPES =
+        Set.of(String.class, Long.class, Integer.class, UUID.class, LocalDate.class, YearMonth.class);
 
     private final String template;
     private final Map<String, Placeholder> placeholders = new HashMap<>();
@@ -56,9 +59,13 @@ final class NameTemplate {
 
     private static Placeholder parse(String path, Method method, Class<?> bean) {
         String[] parameters = new DefaultParameterNameDiscoverer().getParameterNames(method);
+        boolean isKotlin = KotlinDetector.isKotlinType(method.getDeclaringClass());
+        if (parameters == null && isKotlin && method.isBridge()) // since 2.4, Kotlin copies the annotation to its bridges
+            throw LockedMethod.refusal(method, "uses {" + path + "}, but overrides a generic method with a value class, which "
+                + "hides its parameter names. " + LockedMethod.VALUE_CLASS_REMEDY);
         if (parameters == null)
             throw LockedMethod.refusal(method, "uses {" + path + "}, but its class has no parameter names. Compile it with "
-                + "-parameters");
+                + (isKotlin ? "-java-parameters, or add kotlin-reflect" : "-parameters"));
         List<String> steps = List.of(path.split("\\."));
         int parameter = List.of(parameters).indexOf(steps.get(0));
         if (parameter < 0)
@@ -79,7 +86,7 @@ final class NameTemplate {
         }
         if (!type.isEnum() && !KEY_TYPES.contains(ClassUtils.resolvePrimitiveIfNecessary(type)))
             throw LockedMethod.refusal(method, "uses {" + path + "}, but equal values of " + type.getName() + " may differ "
-                + "as text. Use a String, long, int, UUID, LocalDate or enum");
+                + "as text. Use a String, long, int, UUID, LocalDate, YearMonth or enum");
         return new Placeholder(parameter, getters);
     }
 }

@@ -3,10 +3,15 @@ package dev.fencelock.spring;
 import java.io.IOException;
 import java.io.InputStream;
 import java.lang.reflect.Method;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
+import java.util.Queue;
 import java.util.Set;
+import java.util.stream.Stream;
 import org.springframework.asm.ClassReader;
 import org.springframework.asm.ClassVisitor;
 import org.springframework.asm.Handle;
@@ -24,22 +29,30 @@ final class SelfCalls extends ClassVisitor {
     /** By name and descriptor. */
     private final Map<String, Method> locked = new HashMap<>();
     private final Set<String> visited = new HashSet<>();
+    /** The nested classes that the code uses. Kotlin does not list those of inlined lambdas among the inner classes. */
+    private final Queue<String> used = new ArrayDeque<>();
+    private final Set<String> doubts;
+    private boolean isInInlinedLambda;
     private String callerClass;
     private IllegalStateException refusal;
 
-    private SelfCalls(Class<?> owner) {
+    private SelfCalls(Class<?> owner, Set<String> doubts) {
         super(SpringAsmInfo.ASM_VERSION);
         this.owner = owner;
+        this.doubts = doubts;
     }
 
-    /** {@code owner} is a bean's class or one of its supertypes. */
-    static void refuse(Class<?> owner, Map<Method, LockedMethod> methods) {
-        var search = new SelfCalls(owner);
+    /** {@code owner} is a bean's class or one of its supertypes. Throws, or adds to {@code doubts} what may be right. */
+    static void check(Class<?> owner, Map<Method, LockedMethod> methods, Set<String> doubts) {
+        var search = new SelfCalls(owner, doubts);
         methods.forEach((declared, method) -> {
             search.locked.put(declared.getName() + Type.getMethodDescriptor(declared), method.method());
             search.locked.put(declared.getName() + KOTLIN_DEFAULTS, method.method());
         });
         search.read(Type.getInternalName(owner));
+        search.isInInlinedLambda = true;
+        while (!search.used.isEmpty())
+            search.read(search.used.remove());
         if (search.refusal != null)
             throw search.refusal;
     }
@@ -63,35 +76,101 @@ final class SelfCalls extends ClassVisitor {
     @Override
     public void visitInnerClass(String type, String outer, String simpleName, int access) {
         String enclosing = callerClass;
-        if (type.startsWith(Type.getInternalName(owner) + "$"))
+        if (isNested(type))
             read(type);
         callerClass = enclosing;
     }
 
     @Override
     public MethodVisitor visitMethod(int access, String caller, String callerDescriptor, String signature, String[] exceptions) {
-        if ((access & Opcodes.ACC_BRIDGE) != 0 || caller.endsWith(KOTLIN_DEFAULTS) && locked.containsKey(caller))
+        boolean isBridge = (access & Opcodes.ACC_BRIDGE) != 0;
+        if (isBridge && locked.containsKey(caller + callerDescriptor)
+            || caller.endsWith(KOTLIN_DEFAULTS) && locked.containsKey(caller))
             return null;
-        return new MethodVisitor(api) {
-            @Override
-            public void visitMethodInsn(int opcode, String type, String name, String descriptor, boolean isInterface) {
-                Method callee = locked.get(name.endsWith(KOTLIN_DEFAULTS) ? name : name + descriptor);
-                boolean isOverrideOfCallee = opcode == Opcodes.INVOKESPECIAL && callee != null
-                    && callee.equals(locked.get(caller + callerDescriptor)); // its call of super already has the lock
-                if (callee != null && !isOverrideOfCallee && isOnOwner(opcode, type, name))
-                    refusal = LockedMethod.refusal(callee, "is called from " + callerClass + "." + caller
-                        + ", and a call within a bean takes no lock. Move one of the two methods to another bean, outside this class");
-            }
+        return new Caller(caller, callerDescriptor, isBridge);
+    }
 
-            @Override
-            public void visitInvokeDynamicInsn(String name, String descriptor, Handle bootstrap, Object... arguments) {
-                for (Object argument : arguments) {
-                    if (argument instanceof Handle method) // javac names the class that declares an inherited method
-                        visitMethodInsn(Opcodes.INVOKEVIRTUAL, descriptor.startsWith("(" + Type.getDescriptor(owner))
-                            ? Type.getInternalName(owner) : method.getOwner(), method.getName(), method.getDesc(), false);
-                }
+    private final class Caller extends MethodVisitor {
+        private final String caller;
+        private final String callerDescriptor;
+        private final boolean isBridge;
+        private final List<Method> callees = new ArrayList<>();
+        /** Whether the code has an object of the bean's class besides its own, such as an injected proxy. */
+        private boolean hasOtherInstance;
+
+        Caller(String caller, String callerDescriptor, boolean isBridge) {
+            super(SpringAsmInfo.ASM_VERSION);
+            this.caller = caller;
+            this.callerDescriptor = callerDescriptor;
+            this.isBridge = isBridge;
+            hasOtherInstance = callerDescriptor.contains(Type.getDescriptor(owner));
+        }
+
+        @Override
+        public void visitMethodInsn(int opcode, String type, String name, String descriptor, boolean isInterface) {
+            if (isNested(type))
+                used.add(type);
+            noteValue(descriptor);
+            Method callee = locked.get(name.endsWith(KOTLIN_DEFAULTS) ? name : name + descriptor);
+            boolean isOverrideOfCallee = opcode == Opcodes.INVOKESPECIAL && callee != null
+                && callee.equals(locked.get(caller + callerDescriptor)); // its call of super already has the lock
+            if (callee != null && !isOverrideOfCallee && isOnOwner(opcode, type, name))
+                callees.add(callee);
+        }
+
+        @Override
+        public void visitInvokeDynamicInsn(String name, String descriptor, Handle bootstrap, Object... arguments) {
+            for (Object argument : arguments) {
+                if (argument instanceof Handle method) // javac names the class that declares an inherited method
+                    visitMethodInsn(Opcodes.INVOKEVIRTUAL, descriptor.startsWith("(" + Type.getDescriptor(owner))
+                        ? Type.getInternalName(owner) : method.getOwner(), method.getName(), method.getDesc(), false);
             }
-        };
+        }
+
+        @Override
+        public void visitFieldInsn(int opcode, String type, String name, String descriptor) {
+            if (!name.startsWith("this$"))
+                noteValue(descriptor);
+        }
+
+        @Override
+        public void visitTypeInsn(int opcode, String type) {
+            noteValue(Type.getObjectType(type).getDescriptor());
+        }
+
+        @Override
+        public void visitEnd() {
+            callees.forEach(this::report);
+        }
+
+        /** A method's descriptor ends with its result. */
+        private void noteValue(String descriptor) {
+            hasOtherInstance |= descriptor.endsWith(Type.getDescriptor(owner));
+        }
+
+        private void report(Method callee) {
+            String call = "is called from " + callerClass + "." + caller + ", and a call within a bean takes no lock. Move one "
+                + "of the two methods to another bean, outside this class";
+            if (isBridge)
+                doubts.add(LockedMethod.titleOf(callee) + " overrides a generic method with a value class, so a call through "
+                    + "that supertype takes no lock. " + LockedMethod.VALUE_CLASS_REMEDY);
+            else if (isInInlinedLambda && (hasOtherInstance || !isInUnlockedPublicMethod()))
+                doubts.add(LockedMethod.titleOf(callee) + " " + call);
+            else
+                refusal = LockedMethod.refusal(callee, call);
+        }
+    }
+
+    /** Kotlin names a lambda's class after the enclosing method. In any other method, the lock may already be held. */
+    private boolean isInUnlockedPublicMethod() {
+        List<Method> enclosing = Stream.of(owner.getMethods())
+            .filter(method -> callerClass.startsWith(owner.getName() + "$" + method.getName() + "$")).toList();
+        return !enclosing.isEmpty() && enclosing.stream()
+            .noneMatch(method -> locked.containsKey(method.getName() + Type.getMethodDescriptor(method)));
+    }
+
+    private boolean isNested(String type) {
+        return type.startsWith(Type.getInternalName(owner) + "$");
     }
 
     /** An ordinary call through a supertype is left alone, because a decorator calls its delegate in that way. */
