@@ -6,7 +6,7 @@ from rig import wait_for
 
 BLOCKED = "fence BLOCKED"
 REMEDIES = {"postgresql": "set_idle_timeout", "mysql": "idle_transaction_timeout.*wait_timeout",
-            "sqlite": "End the process"}
+            "sqlite": "End the process", "h2": "LOCK_TIMEOUT"}
 
 
 class Blocking:
@@ -129,6 +129,7 @@ class ClaimCases(Blocking):
             "postgresql": ("SET LOCAL lock_timeout = 777000",
                            "SELECT setting FROM pg_settings WHERE name = 'lock_timeout'"),
             "mysql": ("SET innodb_lock_wait_timeout = 777", "SELECT @@innodb_lock_wait_timeout * 1000"),
+            "h2": ("SET LOCK_TIMEOUT 50", None),
             "sqlite": ("PRAGMA busy_timeout = 50", None)}[self.database.name]
         self.lock("b", name=self.name + "/free")
         with self.paused_holder():

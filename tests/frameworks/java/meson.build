@@ -11,6 +11,8 @@ foreach boot : ['boot3', 'boot4']
         'java_adapters_' + boot + '_crossed': [files('adapters.py'), boot, 'crossed'],
         'java_entities_' + boot: [files('entities.py'), boot],
         'java_entities_' + boot + '_enhanced': [files('entities.py'), boot, 'enhanced'],
+        'java_first_steps_' + boot: [files('first_steps.py'), boot],
+        'java_h2_' + boot: [files('on_h2.py'), boot],
         'java_failover_' + boot: [files('failing_over.py'), boot],
         'java_payments_' + boot: [files('paying.py'), boot],
         'fenced_java_' + boot: [files('transactions.py'), boot, 'fenced'],

@@ -47,6 +47,13 @@ def locked():
             "locked client": replaced(client, {'"10.0.0.1:3362,10.0.0.2:3362,10.0.0.3:3362"': "Store.OPTIONS"})}
 
 
+def first_steps():
+    return {"lock errors": example("HTTP status codes"),
+            "locked method with a short wait": replaced(locked()["locked method"], {'"30s"': '"200ms"'}),
+            "locked test": replaced(example("Test a locked method"), {"\nvoid ": "\npublic void "}),  # for JUnit 4
+            "reactor": example("Reactor and WebFlux", page=REFERENCE)}
+
+
 def jobs():
     client = {'"10.0.0.1:3362,10.0.0.2:3362,10.0.0.3:3362"':
               'new ClientOptions().timeout(Duration.ofSeconds(Long.getLong("timeout", 60)))'}
@@ -74,4 +81,5 @@ def jobs():
 
 def inserted(source):
     pieces = payments() | locked() | jobs() | {"coroutines": example("Kotlin coroutines", "kotlin", REFERENCE)}
+    pieces |= first_steps()
     return re.sub(r"// RECIPE (.+)", lambda found: pieces[found[1]], source)

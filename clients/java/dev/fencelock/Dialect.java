@@ -25,7 +25,8 @@ enum Dialect {
         "SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT %s AS name) "
             + "WHERE resource IN (name, CAST(name AS BLOB)) AND token > %s",
         List.of("fencelock: stale token", "integer overflow"), List.of("no such table"), List.of("no such savepoint"),
-        List.of("database is locked"));
+        List.of("database is locked")),
+    H2(null, null, List.of("FL001"), List.of("42S02", "42S03", "42S04"), List.of("25P01"), List.of("HYT00")); // see H2Fence
 
     /** What the transaction has done before its claims. */
     enum Past { NOTHING, MAY_HAVE_READ, HAS_CLAIMED }
@@ -73,14 +74,18 @@ enum Dialect {
             case "PostgreSQL" -> POSTGRESQL;
             case "MySQL", "MariaDB" -> MYSQL;
             case "SQLite" -> SQLITE;
+            case "H2" -> {
+                H2Fence.requireVersion(connection);
+                yield H2;
+            }
             default -> throw new InvalidArgument("connection",
-                "there is no fence for " + product + ": use PostgreSQL, MySQL or SQLite");
+                "there is no fence for " + product + ": use PostgreSQL, MySQL or SQLite, or H2 for tests");
         };
     }
 
     /**
      * JDBC does not say whether a transaction is in progress, but its access mode can be set only before. SQLite cannot tell,
-     * and refuses a claim from an outdated snapshot by itself.
+     * and refuses a claim from an outdated snapshot by itself. H2 can only tell whether the transaction has written.
      */
     boolean isIdle(Connection connection) throws SQLException {
         try {
@@ -88,6 +93,8 @@ enum Dialect {
                 connection.setReadOnly(connection.isReadOnly());
             else if (this == MYSQL)
                 execute(connection, connection.isReadOnly() ? "SET TRANSACTION READ ONLY" : "SET TRANSACTION READ WRITE");
+            else if (this == H2)
+                execute(connection, H2Fence.REQUIRE_NO_WRITES);
             return true;
         } catch (SQLException error) {
             if (ACTIVE_SQL_TRANSACTION.equals(error.getSQLState()))
@@ -127,16 +134,19 @@ enum Dialect {
     }
 
     private FenceException noKit(Throwable cause) {
+        if (this == H2)
+            return new FenceException("NO_KIT", "this database has no fence: add this line to schema.sql or to a migration: "
+                + H2Fence.KIT, cause);
         String guards = ". Guards may be missing too: check `SELECT * FROM fencelock.guards()` after the load";
         return new FenceException("NO_KIT", "this database has no fence, or its fence is outdated: load the output of "
             + "`fencelock fence " + name().toLowerCase(Locale.ROOT) + "`" + (this == POSTGRESQL ? guards : ""), cause);
     }
 
-    /** {@code limit} can be null. A shorter one of the application stays. SQLite has its busy timeout. */
+    /** {@code limit} can be null. A shorter one of the application stays. SQLite and H2 have their own timeouts. */
     void send(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
         if (this == SQLITE) // a transaction that has read does not wait for the write lock
             claims = claims.stream().sorted(Comparator.comparing(Claim::isShared)).toList();
-        boolean setsLimit = limit != null && this != SQLITE;
+        boolean setsLimit = limit != null && this != SQLITE && this != H2;
         String restore = this == MYSQL ? "SET innodb_lock_wait_timeout = @fencelock_wait"
             : "SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)";
         if (setsLimit)
@@ -163,6 +173,7 @@ enum Dialect {
             case POSTGRESQL -> "Call fencelock.set_idle_timeout() once, so that PostgreSQL ends a paused transaction";
             case MYSQL -> "Set idle_transaction_timeout (MySQL: wait_timeout), so that the server ends a paused transaction";
             case SQLITE -> "End the process that has the write lock: SQLite never ends a paused transaction";
+            case H2 -> "To wait longer, add LOCK_TIMEOUT to the database's URL";
         };
     }
 
@@ -185,7 +196,9 @@ enum Dialect {
         else if (past == Past.MAY_HAVE_READ && this == MYSQL)
             sql = "CALL fencelock_join(%s, %s, " + claim.isShared + ")";
         try {
-            if (executor instanceof PreparingExecutor preparing)
+            if (this == H2)
+                H2Fence.claim(executor, claim);
+            else if (executor instanceof PreparingExecutor preparing)
                 preparing.execute(sql.formatted("?", "?"), this == MYSQL ? claim.resource.getBytes(UTF_8) : claim.resource,
                     claim.token);
             else
@@ -197,7 +210,7 @@ enum Dialect {
                 throw FenceException.inTransaction(error);
             if (reports(error, noKit))
                 throw noKit(error);
-            if (isLimited && reports(error, blocked))
+            if ((isLimited || this == H2) && reports(error, blocked))
                 throw new FenceException("BLOCKED", claim.resource + ": the claim timed out because " + BLOCKER
                     + ". Retry your transaction. " + remedy(), error);
             throw error;
@@ -210,7 +223,7 @@ enum Dialect {
         int[] points = text.codePoints().toArray();
         return switch (this) {
             case POSTGRESQL -> "convert_from(decode('" + hex + "', 'hex'), 'UTF8')";
-            case MYSQL -> "X'" + hex + "'";
+            case MYSQL, H2 -> "X'" + hex + "'";
             case SQLITE -> IntStream.range(0, points.length)
                 .mapToObj(i -> (i == 0 ? "" : i % SQLITE_ARGUMENTS_MAX == 0 ? ") || char(" : ", ") + points[i])
                 .collect(Collectors.joining("", "char(", ")"));
@@ -222,7 +235,7 @@ enum Dialect {
         execute(connection, "SAVEPOINT fencelock");
         T result = work.call(connection);
         try {
-            execute(connection, "RELEASE SAVEPOINT fencelock");
+            execute(connection, this == H2 ? H2Fence.REQUIRE_CLAIM : "RELEASE SAVEPOINT fencelock");
         } catch (SQLException error) {
             if (reports(error, ended))
                 throw new FenceException("TRANSACTION_ENDED", "the fenced transaction ended early, because your code "
@@ -240,14 +253,14 @@ enum Dialect {
     }
 
     /** Frameworks wrap the driver's error, also in an SQLException of their own. */
-    private boolean reports(Throwable given, List<String> codes) {
+    boolean reports(Throwable given, List<String> codes) {
         return given != null
             && (given instanceof SQLException error && hasCode(error, codes) || reports(given.getCause(), codes));
     }
 
     private boolean hasCode(SQLException error, List<String> codes) {
         return switch (this) {
-            case POSTGRESQL -> codes.contains(String.valueOf(error.getSQLState()));
+            case POSTGRESQL, H2 -> codes.contains(String.valueOf(error.getSQLState()));
             case MYSQL -> codes.contains(String.valueOf(error.getErrorCode()));
             case SQLITE -> codes.stream().anyMatch(error.toString()::contains);
         };

@@ -17,7 +17,7 @@ import java.util.stream.Stream;
 import javax.sql.DataSource;
 
 /**
- * Runs PostgreSQL, MySQL or SQLite transactions that fail if the lock's token is stale.
+ * Runs PostgreSQL, MySQL, SQLite or H2 transactions that fail if the lock's token is stale.
  *
  * <pre>{@code Fence.of(lock).run(dataSource, connection -> settle(connection));}</pre>
  *
@@ -228,6 +228,8 @@ public final class Fence {
             if (connection.getAutoCommit())
                 throw FenceException.noTransaction(null);
             Dialect store = Dialect.of(connection);
+            if (store == Dialect.H2)
+                throw new InvalidArgument("connection", "H2 cannot tell whether a transaction has read: use claim()");
             Past past = store.isIdle(connection) ? Past.NOTHING : Past.HAS_CLAIMED;
             if (past == Past.HAS_CLAIMED && claims.stream().anyMatch(Claim::isShared))
                 throw FenceException.inTransaction(null);

@@ -30,7 +30,8 @@ public class Player {
     static final BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
     static final IOException THROWN = new IOException("of the work");
     static final Map<String, String> URLS = Map.of("postgresql", "jdbc:postgresql://127.0.0.1:%s/%s?user=fencelock",
-        "mysql", "jdbc:mariadb://127.0.0.1:%s/%s?user=root", "sqlite", "jdbc:sqlite:%s/%s");
+        "mysql", "jdbc:mariadb://127.0.0.1:%s/%s?user=root", "sqlite", "jdbc:sqlite:%s/%s",
+        "h2", "jdbc:h2:tcp://127.0.0.1:%s/mem:%s");
     static final Map<String, Client> clients = new HashMap<>();
     static final Map<String, Lock> locks = new HashMap<>();
     static final Map<Lock, FencedLock> plainLocks = new HashMap<>();
@@ -77,7 +78,7 @@ public class Player {
     static String play(Connection connection, String[] fields) throws Exception {
         switch (fields[0]) {
             case "open" -> {
-                store = FenceStore.valueOf(fields[2].toUpperCase(Locale.ROOT));
+                store = fields[2].equals("h2") ? null : FenceStore.valueOf(fields[2].toUpperCase(Locale.ROOT));
                 open(fields[1], URLS.get(fields[2]).formatted(fields[3], fields[4]));
             }
             case "lock" -> {
@@ -196,7 +197,7 @@ public class Player {
     }
 
     static void claim(Fence fence) {
-        switch (driver) {
+        switch (store == null && driver.equals("source") ? "connection" : driver) { // H2 has no FenceStore
             case "spring" -> SpringFence.fence(fence);
             case "prepared" -> fence.claim(Player::executePrepared, store);
             case "connection" -> fence.claim(DataSourceUtils.getConnection(dataSource));

@@ -1,0 +1,53 @@
+package first;
+
+import static org.junit.Assert.assertThrows;
+import static org.junit.Assert.assertTrue;
+
+import dev.fencelock.Fence;
+import dev.fencelock.LockLost;
+import java.sql.Connection;
+import java.util.List;
+import javax.sql.DataSource;
+import org.junit.Test;
+import org.springframework.boot.WebApplicationType;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.NestedExceptionUtils;
+import org.springframework.jdbc.core.JdbcTemplate;
+
+/** Spring Boot loads the kits from its SQL scripts. */
+public class SchemaTest {
+    @EnableAutoConfiguration
+    static class Empty {}
+
+    static ConfigurableApplicationContext start(List<Class<?>> beans, String... properties) {
+        return new SpringApplicationBuilder(beans.toArray(Class<?>[]::new)).web(WebApplicationType.NONE)
+            .properties("spring.main.banner-mode=off").properties(properties).run();
+    }
+
+    static ConfigurableApplicationContext startOnPostgresql(String property) {
+        return start(List.of(Empty.class), "spring.datasource.url=" + System.getProperty("postgresql"),
+            "spring.sql.init.schema-locations=classpath:postgresql.sql", property);
+    }
+
+    @Test
+    public void postgresqlsKitLoadsAtEachStartAndKeepsItsTokens() throws Exception {
+        try (var spring = startOnPostgresql("spring.profiles.active=page")) {
+            Fence.of("a", 2).run(spring.getBean(DataSource.class), Connection::getSchema);
+        }
+        try (var spring = startOnPostgresql("spring.profiles.active=page")) {
+            assertThrows(LockLost.class, () -> Fence.of("a", 1).run(spring.getBean(DataSource.class), Connection::getSchema));
+            var jdbc = spring.getBean(JdbcTemplate.class);
+            jdbc.execute("SELECT fencelock.add_guard('pet', 'INSERT', 'a')");
+            assertThrows(RuntimeException.class, () -> jdbc.execute("INSERT INTO pet DEFAULT VALUES"));
+            Fence.of("a", 2).run(jdbc.getDataSource(), own -> own.createStatement().execute("INSERT INTO pet DEFAULT VALUES"));
+        }
+    }
+
+    @Test
+    public void controlWithoutTheSeparatorTheStartFails() {
+        var error = assertThrows(RuntimeException.class, () -> startOnPostgresql("spring.sql.init.mode=always"));
+        assertTrue(NestedExceptionUtils.getMostSpecificCause(error).getMessage().contains("Unterminated dollar quote"));
+    }
+}

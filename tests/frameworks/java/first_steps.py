@@ -1,0 +1,25 @@
+"""Runs the tests of first/: a newcomer's application on H2, the kits in schema.sql, shards, and Reactor.
+
+Usage: first_steps.py BOOT"""
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+from fence.postgres import Postgres
+from frameworks.java import recipes, toolchain
+from rig import BIN, tool
+
+SECTION = "Load the kit in Spring Boot"
+
+*java, class_path = toolchain.java(sys.argv[1], without=["jooq", "flyway"])
+with tempfile.TemporaryDirectory() as resources, Postgres("-c fsync=off", tcp=True) as server:
+    for name, text in {"schema.sql": recipes.example(SECTION, "sql"),
+                       "postgresql.sql": "CREATE TABLE IF NOT EXISTS pet ();\n" + tool("fence", "postgresql").stdout,
+                       "application-page.properties": recipes.example(SECTION, "properties")}.items():
+        pathlib.Path(resources, name).write_text(text)
+    subprocess.run([*java, f"{resources}:{class_path}",
+                    f"-Dpostgresql=jdbc:postgresql://127.0.0.1:{server.port}/postgres?user=fencelock",
+                    "org.junit.runner.JUnitCore", *toolchain.test_classes("first")],
+                   env=os.environ | {"PATH": f"{BIN}:{os.environ['PATH']}"}, check=True)
