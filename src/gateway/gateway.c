@@ -19,7 +19,7 @@
 
 static void update_health(struct fl_gateway *gateway)
 {
-    bool is_serving = fl_router_has_leader(gateway->router) && !gateway->is_stopping;
+    bool is_serving = fl_router_has_leader(gateway->router) && !gateway->is_draining;
 
     if (is_serving == gateway->is_serving)
         return;
@@ -260,6 +260,7 @@ static int start_server(struct fl_gateway *gateway, const struct fl_gateway_conf
         .address = config->address,
         .tls = config->tls,
         .descriptors = {(const char *)fl_descriptors, fl_descriptors_len},
+        .is_stopping = &gateway->is_stopping,
     };
 
     fill_methods(gateway);
@@ -340,7 +341,6 @@ void fl_gateway_set_strict_prefixes(struct fl_gateway *gateway, struct fl_str pr
 void fl_gateway_begin_stop(struct fl_gateway *gateway)
 {
     gateway->is_stopping = true;
-    update_health(gateway);
 }
 
 void fl_gateway_drain(struct fl_gateway *gateway, unsigned grace_ms, void (*done)(void *ctx),
@@ -348,6 +348,7 @@ void fl_gateway_drain(struct fl_gateway *gateway, unsigned grace_ms, void (*done
 {
     fl_gateway_begin_stop(gateway);
     gateway->is_draining = true;
+    update_health(gateway);
     fl_router_flush_delayed(gateway->router, fl_loop_now_ms(gateway->loop));
     end_long_calls(gateway, FL_REASON_SHUTTING_DOWN);
     fl_rpc_server_drain(gateway->server, grace_ms, done, ctx);

@@ -89,7 +89,7 @@ void fl_gateway_link_down(struct fl_gateway *gateway, unsigned link);
 /* FL_E_MALFORMED or FL_E_VERSION: close the link. */
 int fl_gateway_link_frame(struct fl_gateway *gateway, unsigned link, const void *data, size_t len);
 
-/* Fails the health check from now on, but serves all calls as before. */
+/* Fails Health/Check and /readyz from now on, but serves all calls as before. */
 void fl_gateway_begin_stop(struct fl_gateway *gateway);
 /* Ends streams and watches with UNAVAILABLE, reason SHUTTING_DOWN. Other calls get `grace_ms` to
  * finish. Then calls `done` once; keep the links until then. */

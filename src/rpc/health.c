@@ -75,14 +75,16 @@ static struct fl_str read_name(const uint8_t *data, size_t len)
 
 static void check_on_message(struct fl_rpc_call *call, const uint8_t *data, size_t len)
 {
-    enum serving serving = serving_of(fl_rpc_call_method_ctx(call), read_name(data, len));
+    const struct fl_rpc_health *health = fl_rpc_call_method_ctx(call);
+    enum serving serving = serving_of(health, read_name(data, len));
+    bool is_stopping = health->is_stopping != NULL && *health->is_stopping;
 
     if (serving == SERVICE_UNKNOWN) {
         fl_rpc_call_finish(
             call, &(struct fl_rpc_status){.code = FL_RPC_NOT_FOUND, .message = "unknown service"});
         return;
     }
-    send_status(call, serving);
+    send_status(call, is_stopping ? NOT_SERVING : serving);
     fl_rpc_call_finish(call, &(struct fl_rpc_status){.code = FL_RPC_OK});
 }
 

@@ -8,6 +8,7 @@
 
 struct fl_rpc_health {
     bool is_serving;                     /* for all services */
+    const bool *is_stopping;             /* from the server's configuration */
     const struct fl_rpc_method *methods; /* borrowed; their paths contain the service names */
     size_t n_methods;
     struct fl_list watches;
