@@ -343,6 +343,12 @@ void fl_gateway_begin_stop(struct fl_gateway *gateway)
     gateway->is_stopping = true;
 }
 
+void fl_gateway_note_removal(struct fl_gateway *gateway)
+{
+    gateway->is_removed = true;
+    fl_gateway_begin_stop(gateway);
+}
+
 void fl_gateway_drain(struct fl_gateway *gateway, unsigned grace_ms, void (*done)(void *ctx),
                       void *ctx)
 {
@@ -413,6 +419,8 @@ void fl_gateway_stats(const struct fl_gateway *gateway, struct fl_gateway_stats 
         .leader_id = fl_router_leader(gateway->router),
         .has_leader = fl_router_has_leader(gateway->router),
         .is_stopping = gateway->is_stopping,
+        .is_draining = gateway->is_draining,
+        .is_removed = gateway->is_removed,
         .leaderless_ms = fl_router_leaderless_ms(gateway->router, fl_loop_now_ms(gateway->loop)),
         .meter = &gateway->meter,
         .expiries = gateway->expiries,

@@ -91,8 +91,11 @@ int fl_gateway_link_frame(struct fl_gateway *gateway, unsigned link, const void 
 
 /* Fails Health/Check and /readyz from now on, but serves all calls as before. */
 void fl_gateway_begin_stop(struct fl_gateway *gateway);
+/* The same, because this process's node was removed from its cluster. */
+void fl_gateway_note_removal(struct fl_gateway *gateway);
 /* Ends streams and watches with UNAVAILABLE, reason SHUTTING_DOWN. Other calls get `grace_ms` to
- * finish. Then calls `done` once; keep the links until then. */
+ * finish. Then calls `done` once; keep the links until then. With NULL for `done`, a later call may
+ * set it. */
 void fl_gateway_drain(struct fl_gateway *gateway, unsigned grace_ms, void (*done)(void *ctx),
                       void *ctx);
 /* Ends all calls at once. Do not call any function afterwards. */
@@ -118,7 +121,7 @@ struct fl_gateway_stats {
     unsigned nodes_unreachable;
     uint64_t unknown_credentials;
     uint64_t leader_id;
-    bool has_leader, is_stopping;
+    bool has_leader, is_stopping, is_draining, is_removed;
     uint64_t leaderless_ms;               /* 0 while it has a leader */
     const struct fl_gateway_meter *meter; /* since the start; borrowed */
     const struct fl_fast_counts *fast;    /* of the fast tier on Redis; NULL: no Redis */

@@ -97,6 +97,7 @@ struct fl_gateway {
     bool is_serving;  /* as reported by the health service */
     bool is_stopping; /* it still serves, but clients should prefer another gateway */
     bool is_draining; /* the last part of a stop */
+    bool is_removed;  /* the cause of the stop: its node has left the cluster */
     void (*members)(void *ctx, struct fl_str members);
     void *members_ctx;
     uint64_t members_index; /* log index of the last reported change */

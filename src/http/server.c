@@ -489,6 +489,11 @@ void fl_http_on_drained(struct fl_http_exchange *x, void (*drained)(void *data))
     x->drained = drained;
 }
 
+void fl_http_close_after_reply(struct fl_http_exchange *x)
+{
+    connection_of(x)->keeps_alive = false;
+}
+
 void fl_http_on_leaving(struct fl_http_exchange *x, void (*leaving)(void *data))
 {
     x->leaving = leaving;

@@ -91,6 +91,8 @@ bool fl_http_stream_is_full(const struct fl_http_exchange *x);
 void fl_http_on_drained(struct fl_http_exchange *x, void (*drained)(void *data));
 /* Calls `leaving` with the same data if the connection will be closed soon: end the response. */
 void fl_http_on_leaving(struct fl_http_exchange *x, void (*leaving)(void *data));
+/* Call it before the reply. A balancer can then give the client another server. */
+void fl_http_close_after_reply(struct fl_http_exchange *x);
 void fl_http_stream_end(struct fl_http_exchange *x);
 
 #endif

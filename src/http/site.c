@@ -380,6 +380,24 @@ static void warn_of_ignored_query(struct fl_site *site, struct fl_http_exchange 
             FL_STR_ARGS(request->path), fl_http_peer(x));
 }
 
+#define REMOVED_TEXT "this node was removed from the cluster: use another node, and stop this one"
+
+/* A call would wait for a leader in vain, and use up the time that its client needs to renew its
+ * session at another node. */
+static bool refuse_after_removal(struct fl_site *site, struct fl_http_exchange *x)
+{
+    struct fl_gateway_stats stats;
+    struct fl_outcome outcome;
+
+    fl_gateway_stats(site->gateway, &stats);
+    if (!stats.is_removed || !stats.is_draining)
+        return false;
+    fl_outcome_set_text(&outcome, FL_REASON_NO_LEADER, REMOVED_TEXT);
+    fl_http_close_after_reply(x);
+    reply_error(x, &outcome.status);
+    return true;
+}
+
 static void serve_call(struct fl_site *site, struct fl_http_exchange *x, enum fl_request_type type,
                        bool is_open_session)
 {
@@ -389,7 +407,7 @@ static void serve_call(struct fl_site *site, struct fl_http_exchange *x, enum fl
     json_t *arguments;
     ProtobufCMessage *message = NULL;
 
-    if (!authenticate(site, x, &caller))
+    if (refuse_after_removal(site, x) || !authenticate(site, x, &caller))
         return;
     warn_of_ignored_query(site, x, type);
     arguments = read_arguments(x, is_open_session, &outcome);
@@ -580,6 +598,8 @@ static const char *why_not_ready(const struct fl_site *site, const struct fl_fig
     struct fl_gateway_stats stats;
 
     fl_gateway_stats(site->gateway, &stats);
+    if (stats.is_removed)
+        return REMOVED_TEXT "\n";
     if (!stats.has_leader)
         return "no leader can be reached\n";
     if (stats.is_stopping)
