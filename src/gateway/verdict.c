@@ -73,6 +73,7 @@ static const struct kind
                     "--endpoints. The older cluster shows the lower value in the field `token`."},
     node_needed = {"NODE_DOWN",
                    "Start or restart the node, unless it answers at its own endpoint."},
+    node_stops = {"NODE_DOWN", "Do not stop any other node until this one runs again."},
     node_cut_off = {"NODE_CUT_OFF", "Read the node's log, and check the network to its peer port."},
     node_lags = {"NODE_LAGS", "Do not stop any other node. If the lag persists, check the node's "
                               "disk, and the bandwidth from the leader to its peer port."},
@@ -231,6 +232,7 @@ struct fl_quorum fl_quorum_of(const Node *node, const Status *answers)
         bool is_full = own != NULL ? own->disk_full : member->disk_full;
         bool lacks_memory = own != NULL ? own->memory_full : member->memory_full;
         bool lags = member->lagging || own_row(answers, member)->lagging;
+        bool is_stopping = own_row(answers, member)->stopping;
 
         if (strcmp(member->role, "voter") != 0)
             continue;
@@ -238,7 +240,8 @@ struct fl_quorum fl_quorum_of(const Node *node, const Status *answers)
         quorum.reachable += member->reachable != 0;
         quorum.lagging += member->reachable && lags;
         quorum.committing += member->reachable && !hangs && !lags;
-        quorum.up += member->reachable && !hangs && !lags && !is_full && !lacks_memory;
+        quorum.up +=
+            member->reachable && !hangs && !lags && !is_full && !lacks_memory && !is_stopping;
     }
     quorum.majority = quorum.voters / 2 + 1;
     quorum.spare = (int)quorum.up - (int)quorum.majority;
@@ -348,6 +351,8 @@ static void review_member(struct review *r, const Member *member, bool is_empty)
     if (is_empty)
         add_problem(r, WARNING, &node_empty,
                     text_of(r, "%s lost its data: its directory is empty", who));
+    else if (own_row(r->status, member)->stopping)
+        add_problem(r, WARNING, &node_stops, text_of(r, "%s is stopping", who));
     else if (!answers && !follows) /* only a leader can replace it */
         add_problem(r, WARNING, r->leader != NULL ? &node_down : &node_needed,
                     text_of(r, "%s does not answer", who));

@@ -39,7 +39,7 @@ struct fl_quorum {
     unsigned reachable;
     unsigned lagging;    /* reachable, and can vote, but far behind */
     unsigned committing; /* reachable, and neither lag nor hang: they store releases */
-    unsigned up;         /* committing voters that also have disk space and memory */
+    unsigned up;         /* committing, with disk space and memory, and not stopping */
     int spare;           /* voters that may still fail; negative: no majority is up */
 };
 /* As this node sees it. `answers` may be NULL. It adds what each node says of its own disk and lag,

@@ -15,6 +15,7 @@
 #define HANGS_FLAG   2u
 #define MEMORY_FLAG  4u
 #define UNREADY_FLAG 8u
+#define STOP_FLAG    16u
 
 /* Removes servers first that acknowledged nothing: their directories cannot be older copies. */
 static bool is_forgotten_before(const struct fl_gossip_news *a, const struct fl_gossip_news *b)
@@ -86,7 +87,8 @@ void fl_gossip_encode(const struct fl_gossip *gossip, const struct fl_member_inf
     fl_buf_put_u16(buf, fl_format_level);
     fl_buf_put_u8(buf, (uint8_t)((ours->is_full ? FULL_FLAG : 0) | (ours->hangs ? HANGS_FLAG : 0) |
                                  (ours->lacks_memory ? MEMORY_FLAG : 0) |
-                                 (ours->is_unready ? UNREADY_FLAG : 0)));
+                                 (ours->is_unready ? UNREADY_FLAG : 0) |
+                                 (ours->is_stopping ? STOP_FLAG : 0)));
     fl_buf_put_u64(buf, ours->disk.term);
     fl_buf_put_u64(buf, ours->disk.committed);
     for (size_t i = FL_ARRAY_LEN(ours->states); i-- > 0;) { /* oldest first */
@@ -182,6 +184,7 @@ int fl_gossip_receive(struct fl_gossip *gossip, uint64_t now_ms, uint64_t from, 
     news->hangs = (flags & HANGS_FLAG) != 0;
     news->lacks_memory = (flags & MEMORY_FLAG) != 0;
     news->is_unready = (flags & UNREADY_FLAG) != 0;
+    news->is_stopping = (flags & STOP_FLAG) != 0;
     news->arrived = FL_ARRIVED_GOSSIP;
     for (size_t i = 0; i < FL_ARRAY_LEN(states); i++)
         fl_gossip_note_state(news, states[i].index, states[i].digest);

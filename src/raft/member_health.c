@@ -283,6 +283,12 @@ static bool has_ready_peer(const struct fl_member *m, const struct fl_member_inf
     return false;
 }
 
+void fl_member_announce_stop(struct fl_member *m, uint64_t now_ms)
+{
+    m->gossip.ours.is_stopping = true;
+    m->status_due_ms = m->gossip_due_ms = now_ms;
+}
+
 /* A leader that is about to stop (fl_member_step_down()) tries to transfer leadership whenever
  * another member is ready. These attempts end with fl_member_stop(), which makes the last one. */
 static void hand_over_before_stop(struct fl_member *m)
