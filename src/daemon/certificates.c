@@ -266,6 +266,11 @@ static void log_change(const struct fl_certificates *c, int use)
                 state.change.cas_added, state.change.cas_removed);
     if (state.change.cas_removed != 0)
         fl_warn("tls", "%s with a certificate of a removed CA can no longer connect", others[use]);
+    if (state.change.cas_removed != 0 && state.change.cas_added != 0 && use != REDIS)
+        fl_warn("tls",
+                "a CA for %s was swapped in one step, so its open connections stay for %d minutes. "
+                "If that CA is compromised, restart this process",
+                others[use], FL_TLS_SWAP_MS / 60000);
     if (state.change.has_new_lists)
         fl_info("tls", "the revocation lists for %s changed: there are %d now", others[use],
                 state.n_revocation_lists);
@@ -335,10 +340,22 @@ static void on_files_reloaded(uv_work_t *work, int status)
     log_results(c);
 }
 
+static void check_swaps(struct fl_certificates *c)
+{
+    uint64_t now_ms = fl_boot_ms();
+
+    for (int use = CLIENTS; use <= PEERS; use++)
+        if (tls_of(c, use) != NULL &&
+            fl_tls_has_swap_ended(tls_of(c, use), c->swaps_checked_ms, now_ms))
+            c->changed(c->ctx);
+    c->swaps_checked_ms = now_ms;
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct fl_certificates *c = timer->data;
 
+    check_swaps(c);
     if (c->is_loading) /* the last one still runs: a disk hangs */
         return;
     c->is_loading = true;

@@ -37,6 +37,7 @@ struct fl_certificates {
         int code, previous_code; /* of fl_tls_refresh() */
         char why[FL_TLS_WHY_BYTES];
     } results[3];
+    uint64_t swaps_checked_ms;
     bool is_loading;
     bool has_trusted_itself;     /* with these or earlier files */
     int64_t warned_of_s[3];      /* expiry times of certificates with a logged warning */

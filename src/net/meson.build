@@ -15,6 +15,7 @@ net_lib = static_library('fencelock-net', files(
     'tls/pem.c',
     'tls/recheck.c',
     'tls/revocation.c',
+    'tls/swapped_cas.c',
     'tls/system_cas.c',
     'tls/tls.c',
     'tls/tls_cert.c',

@@ -21,6 +21,7 @@
 #include "net/tls/pem.h"
 #include "net/tls/recheck.h"
 #include "net/tls/revocation.h"
+#include "net/tls/swapped_cas.h"
 #include "net/tls/system_cas.h"
 #include "net/tls/tls_cert.h"
 
@@ -37,6 +38,7 @@ struct creds {
     BIO_METHOD *bio;           /* reads and writes the buffers of a connection */
     STACK_OF(X509_CRL) * crls; /* owned; those of the CA file */
     STACK_OF(X509) * cas;      /* the same */
+    struct fl_swapped_cas swapped;
     struct fl_tls_state dates;
     atomic_bool is_approved;
 };
@@ -443,6 +445,7 @@ static void creds_unref(struct creds *creds)
     SSL_CTX_free(creds->ctx);
     sk_X509_CRL_pop_free(creds->crls, X509_CRL_free);
     sk_X509_pop_free(creds->cas, X509_free);
+    fl_swapped_cas_deinit(&creds->swapped);
     BIO_meth_free(creds->bio);
     free(creds);
 }
@@ -553,20 +556,6 @@ void fl_tls_free(struct fl_tls *tls)
 
 /* --- Changes --- */
 
-static int count_other_cas(const STACK_OF(X509) * cas, const STACK_OF(X509) * known)
-{
-    int n = 0;
-
-    for (int i = 0; i < sk_X509_num(cas); i++) {
-        bool is_known = false;
-
-        for (int k = 0; k < sk_X509_num(known) && !is_known; k++)
-            is_known = X509_cmp(sk_X509_value(cas, i), sk_X509_value(known, k)) == 0;
-        n += !is_known;
-    }
-    return n;
-}
-
 static struct fl_tls_change change_of(const struct creds *old, const struct creds *next)
 {
     USING_OPENSSL;
@@ -579,8 +568,15 @@ static struct fl_tls_change change_of(const struct creds *old, const struct cred
                         old->dates.cert_until_s != next->dates.cert_until_s,
         .has_new_lists =
             has_other_crl(next->crls, old->crls) || has_other_crl(old->crls, next->crls),
-        .cas_added = count_other_cas(next->cas, old->cas),
-        .cas_removed = count_other_cas(old->cas, next->cas)};
+        .cas_added = fl_cas_count_others(next->cas, old->cas),
+        .cas_removed = fl_cas_count_others(old->cas, next->cas)};
+}
+
+static void note_swapped_cas(const struct creds *old, struct creds *next)
+{
+    USING_OPENSSL;
+
+    fl_swapped_cas_init(&next->swapped, &old->swapped, old->cas, next->cas, fl_boot_ms());
 }
 
 /* With `reading` locked, so that nobody else replaces them. */
@@ -589,6 +585,7 @@ static void take_creds(struct fl_tls *tls, struct creds *creds)
     struct creds *old = tls->creds;
 
     creds->dates.change = change_of(old, creds);
+    note_swapped_cas(old, creds);
     pthread_mutex_lock(&tls->mutex);
     tls->creds = creds;
     pthread_mutex_unlock(&tls->mutex);
@@ -730,6 +727,15 @@ bool fl_tls_approve_files(struct fl_tls *tls)
 
     creds_unref(creds);
     return !was_approved;
+}
+
+bool fl_tls_has_swap_ended(struct fl_tls *tls, uint64_t since_ms, uint64_t now_ms)
+{
+    struct creds *creds = current_creds(tls);
+    bool has_ended = fl_swapped_cas_have_expired(&creds->swapped, since_ms, now_ms);
+
+    creds_unref(creds);
+    return has_ended;
 }
 
 bool fl_tls_matches_name(struct fl_tls *tls, const char *name)
@@ -1044,6 +1050,18 @@ bool fl_tls_stream_is_outdated(const struct fl_tls_stream *s)
     return is_outdated;
 }
 
+/* For a peer that the CA file does not trust. */
+static enum fl_tls_standing recheck_with_swapped_cas(const SSL *ssl, const struct creds *creds,
+                                                     char *why)
+{
+    X509_STORE *store = fl_swapped_cas_new_store(&creds->swapped, fl_boot_ms());
+    enum fl_tls_standing standing =
+        store != NULL ? fl_tls_recheck(ssl, store, creds->crls, why) : FL_TLS_UNTRUSTED;
+
+    X509_STORE_free(store);
+    return standing;
+}
+
 enum fl_tls_standing fl_tls_stream_recheck(const struct fl_tls_stream *s, char *why)
 {
     USING_OPENSSL;
@@ -1052,6 +1070,8 @@ enum fl_tls_standing fl_tls_stream_recheck(const struct fl_tls_stream *s, char *
 
     if (creds != s->creds)
         standing = fl_tls_recheck(s->ssl, SSL_CTX_get_cert_store(creds->ctx), creds->crls, why);
+    if (standing == FL_TLS_UNTRUSTED)
+        standing = recheck_with_swapped_cas(s->ssl, creds, why);
     if (standing == FL_TLS_UNTRUSTED && !creds->is_approved)
         standing = FL_TLS_ADMITTED;
     creds_unref(creds);

@@ -13,6 +13,9 @@
 #include "base/buf.h"
 
 #define FL_TLS_WHY_BYTES 256
+/* How long open connections outlast a swap of their CA (swapped_cas.h). Kubernetes needs up to two
+ * minutes to give a changed Secret to all pods. */
+#define FL_TLS_SWAP_MS 180000
 
 struct fl_tls;
 
@@ -58,6 +61,9 @@ bool fl_tls_trusts_itself(struct fl_tls *tls, char *why);
 /* Says that the files in use are no mistake, so that fl_tls_stream_recheck() may also report an
  * untrusted peer. True: that was not known yet. */
 bool fl_tls_approve_files(struct fl_tls *tls);
+/* Whether a swapped CA has ceased to count between these times of fl_boot_ms(), so that open
+ * connections need another check. */
+bool fl_tls_has_swap_ended(struct fl_tls *tls, uint64_t since_ms, uint64_t now_ms);
 /* Whether our own certificate is valid for the name: a DNS name, IP address or URI. */
 bool fl_tls_matches_name(struct fl_tls *tls, const char *name);
 
