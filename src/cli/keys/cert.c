@@ -204,6 +204,11 @@ static int cert(struct cli_common *common, int argc, char **argv)
     if (!cli_sync_directory(c->dir))
         return cli_error("cannot write %s: %s", c->dir, strerror(errno));
     print_created(&request);
+    if (certificate_ca_lacks_list(c->dir))
+        cli_error("warning: nodes will refuse this certificate, because %s/ca.crt has revocation "
+                  "lists, but none from the current CA. Add one first: see \"Revoking\" in "
+                  "docs/operations/security.md",
+                  c->dir);
     return 0;
 }
 
@@ -222,7 +227,8 @@ const struct cli_command cli_cert = {
             "\"fencelock cert ca --renew\" creates a new CA and keeps the old one in ca.crt.\n"
             "Old certificates therefore stay valid until you remove the old CA with\n"
             "--drop-old. Until then, its key is kept as DIR/ca_retired_N.key, so that you can\n"
-            "still revoke them.\n"
+            "still revoke them. If ca.crt has revocation lists, the new CA gets an empty one,\n"
+            "which is valid for a year.\n"
             "\n"
             "Existing files are overwritten only by --renew and --drop-old. Nodes and clients\n"
             "reload changed files automatically.\n"

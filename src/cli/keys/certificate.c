@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/alloc.h"
 #include "base/file.h"
 #include "base/value.h"
 #include "cli/sync.h"
@@ -23,6 +24,8 @@
 #define SERIAL_BITS  127
 #define NAMES_BYTES  4096
 #define CA_BYTES_MAX ((size_t)64 * 1024 * 1024) /* with revocation lists */
+/* As long as the lists that the manual's commands sign. */
+#define LIST_VALID_DAYS 365
 
 __attribute__((format(printf, 2, 3))) static bool fail(char *error, const char *format, ...)
 {
@@ -332,6 +335,58 @@ static X509 *sign_leaf(const struct certificate *c, EVP_PKEY *key, const char *n
     return NULL;
 }
 
+/* --- Revocation lists: once the CA file has one, each CA that signs certificates needs one --- */
+
+/* False also if the file cannot be read: a damaged file is a reason to renew the CA. */
+static bool needs_list(const char *dir, const X509 *ca)
+{
+    char path[PATH_MAX], ignored[CERTIFICATE_ERROR_BYTES];
+    struct fl_pem cas;
+    bool is_needed;
+
+    if (!read_cas(path_of(dir, CERTIFICATE_CA, ".crt", path), &cas, ignored))
+        return false;
+    is_needed = sk_X509_CRL_num(cas.crls) > 0;
+    for (int i = 0; is_needed && i < sk_X509_CRL_num(cas.crls); i++)
+        is_needed = X509_CRL_verify(sk_X509_CRL_value(cas.crls, i), X509_get0_pubkey(ca)) != 1;
+    ERR_clear_error();
+    fl_pem_deinit(&cas);
+    return is_needed;
+}
+
+static bool sign_empty_list(X509_CRL *list, const X509 *ca, EVP_PKEY *key, int64_t from_s)
+{
+    ASN1_TIME *until = ASN1_TIME_adj(NULL, from_s, LIST_VALID_DAYS, 0);
+    bool is_signed = until != NULL && X509_CRL_set_version(list, X509_CRL_VERSION_2) == 1 &&
+                     X509_CRL_set_issuer_name(list, X509_get_subject_name(ca)) == 1 &&
+                     X509_CRL_set1_lastUpdate(list, X509_get0_notBefore(ca)) == 1 &&
+                     X509_CRL_set1_nextUpdate(list, until) == 1 &&
+                     X509_CRL_sign(list, key, EVP_sha256()) > 0;
+
+    ASN1_TIME_free(until);
+    return is_signed;
+}
+
+/* Replaces `text` with a copy that ends with an empty list of `ca`. */
+static bool append_empty_list(char **text, const X509 *ca, EVP_PKEY *key, int64_t from_s,
+                              char *error)
+{
+    X509_CRL *list = X509_CRL_new();
+    BIO *out = BIO_new(BIO_s_mem());
+    char *longer = NULL;
+    bool is_made = list != NULL && out != NULL && sign_empty_list(list, ca, key, from_s) &&
+                   BIO_puts(out, *text) > 0 && PEM_write_bio_X509_CRL(out, list) == 1 &&
+                   BIO_write(out, "", 1) == 1 && BIO_get_mem_data(out, &longer) > 0;
+
+    if (is_made) {
+        free(*text);
+        *text = fl_xstrdup(longer);
+    }
+    BIO_free(out);
+    X509_CRL_free(list);
+    return is_made || fail(error, "cannot sign a revocation list with the new CA");
+}
+
 /* --- Public functions --- */
 
 bool certificate_has_ca(const char *dir)
@@ -381,12 +436,23 @@ bool certificate_renew_ca(const char *dir, const char *name, int64_t from_s, int
     if (old != NULL)
         cert = new_ca(name, from_s, until_s, &key, error);
     is_made = cert != NULL && keep_old_ca(dir, old, error) &&
+              (!needs_list(dir, cert) || append_empty_list(&old, cert, key, from_s, error)) &&
               replace(cert_path, 0644, NULL, cert, old, error) &&
               replace(path_of(dir, CERTIFICATE_CA, ".key", key_path), 0600, key, NULL, "", error);
     X509_free(cert);
     EVP_PKEY_free(key);
     free(old);
     return is_made;
+}
+
+bool certificate_ca_lacks_list(const char *dir)
+{
+    char path[PATH_MAX];
+    X509 *ca = read_cert(path_of(dir, CERTIFICATE_CA, ".crt", path));
+    bool lacks_list = ca != NULL && needs_list(dir, ca);
+
+    X509_free(ca);
+    return lacks_list;
 }
 
 bool certificate_is_old_ca(const char *dir, const char *name)

@@ -25,10 +25,13 @@ bool certificate_make_ca(const char *dir, const char *name, int64_t from_s, int6
                          char *error);
 bool certificate_has_ca(const char *dir);
 /* Creates a new CA that signs from now on. The old CAs stay in the file and are still trusted.
- * The files of the last one are copied to CERTIFICATE_OLD_CA. */
+ * The files of the last one are copied to CERTIFICATE_OLD_CA. If the file has revocation lists, the
+ * new CA gets an empty one. */
 bool certificate_renew_ca(const char *dir, const char *name, int64_t from_s, int64_t until_s,
                           char *error);
-/* Whether DIR/NAME.crt is such a copy. */
+/* Whether the file has revocation lists, but none from the CA that signs. */
+bool certificate_ca_lacks_list(const char *dir);
+/* Whether DIR/NAME.crt is the copy of an old CA. */
 bool certificate_is_old_ca(const char *dir, const char *name);
 /* Keeps only the CA that signs, and deletes the others' keys. */
 bool certificate_drop_old_cas(const char *dir, char *error);
