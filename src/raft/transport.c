@@ -11,6 +11,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "net/dialer.h"
+#include "raft/member.h"
 
 #define CONNECT_TIMEOUT_MS  2000
 #define GREETING_TIMEOUT_MS 5000
@@ -65,6 +66,7 @@ struct fl_transport {
     struct fl_list peers, all_inbound;
     uint64_t refused[FL_PEER_VERDICTS]; /* greetings, by verdict */
     uint64_t logged[32], n_refused;     /* hashes of logged refusals, and their number */
+    bool has_left[FL_MEMBERS_MAX];      /* for each of config.listed: since our start */
     struct fl_log_limit closes;
     void (*done)(void *ctx); /* NULL: not closing */
     void *done_ctx;
@@ -353,6 +355,8 @@ void fl_transport_drop_peer(struct fl_transport *t, uint64_t id)
         shut_out(t, inbound->connection, inbound->greeting, NO_MEMBER);
         inbound->is_refused = true; /* a review need not close it again */
     }
+    for (unsigned i = 0; i < t->config.n_listed; i++)
+        t->has_left[i] |= t->config.listed[i].id == fl_server_node(id);
     if (peer != NULL)
         drop(peer);
 }
@@ -485,6 +489,24 @@ static bool is_listed_node(const struct fl_transport *t, const struct fl_conn *c
            (ours.instance == 0 && is_node_of(t, c, theirs->members));
 }
 
+/* A member may have been added while this node was away. If no member that we know is left to
+ * report its address, only the operator can vouch for it, in our --peer options. Those often still
+ * list removed nodes, so they count only while we are behind, for a sender that knows a later
+ * change, and not for a node that we saw leave. NULL: they do not vouch for the sender. */
+static const char *vouched_address_of(const struct fl_transport *t,
+                                      const struct fl_handshake *theirs)
+{
+    struct fl_handshake ours = {0};
+
+    introduce(t, theirs->role, theirs->from, &ours);
+    if (theirs->instance != ours.instance || !theirs->is_member || theirs->change <= ours.change)
+        return NULL;
+    for (unsigned i = 0; i < t->config.n_listed; i++)
+        if (t->config.listed[i].id == fl_server_node(theirs->from) && !t->has_left[i])
+            return t->ops->has_caught_up(t->ctx) ? NULL : t->config.listed[i].address;
+    return NULL;
+}
+
 /* Checks whether the certificate proves the claimed identity; NULL, or what is wrong. */
 static const char *certificate_fault(const struct fl_transport *t, const struct fl_conn *c,
                                      const struct fl_handshake *theirs)
@@ -508,7 +530,10 @@ static const char *certificate_fault(const struct fl_transport *t, const struct 
            fl_handshake_next_member(&at, &server, listed))
         address = fl_server_node(server) == fl_server_node(theirs->from) ? listed : NULL;
     if (address == NULL)
-        return "this node does not yet know of a member with that ID";
+        address = vouched_address_of(t, theirs);
+    if (address == NULL)
+        return "this node does not yet know of a member with that ID. If this lasts, restart this "
+               "node with the current members in `peer`";
     return fl_peer_tls_is_node(t->config.tls, c, fl_server_node(theirs->from), address)
                ? NULL
                : "its certificate does not match: it must name the host in the node's address, or "
@@ -700,6 +725,7 @@ int fl_transport_new(struct fl_loop *loop, const struct fl_transport_config *con
     struct fl_transport *t = fl_xcalloc(1, sizeof *t);
     int r;
 
+    FL_REQUIRE(config->n_listed <= FL_ARRAY_LEN(t->has_left));
     t->loop = loop;
     t->config = *config;
     t->config.listen = NULL;

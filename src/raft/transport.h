@@ -16,6 +16,7 @@
 #include "net/loop.h"
 #include "net/peer_tls.h"
 
+struct fl_member_peer;
 struct fl_transport;
 
 struct fl_transport_ops {
@@ -38,14 +39,18 @@ struct fl_transport_ops {
     void (*meet_stranger)(void *ctx, const struct fl_handshake *theirs, bool we_dialled);
     /* Optional. Whether the sender, or the node of this gateway, was removed from the cluster. */
     bool (*has_removed)(void *ctx, const struct fl_handshake *theirs);
+    /* Only with `listed`. Whether this node follows a leader, and so knows the present members. */
+    bool (*has_caught_up)(void *ctx);
 };
 
 struct fl_transport_config {
     const char *listen;
     uint8_t cluster_id[16];
     uint32_t group_id;
-    uint64_t server;               /* our own */
-    const struct fl_peer_tls *tls; /* borrowed; NULL: no TLS */
+    uint64_t server;                     /* our own */
+    const struct fl_peer_tls *tls;       /* borrowed; NULL: no TLS */
+    const struct fl_member_peer *listed; /* the --peer options; borrowed */
+    unsigned n_listed;
 };
 
 /* On failure `why` (256 bytes) contains the reason. */
