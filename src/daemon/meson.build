@@ -9,6 +9,7 @@ daemon_lib = static_library('fencelock-daemon', files(
     'options_help.c',
     'options_read.c',
     'outputs.c',
+    'peer_list.c',
     'process.c',
     'reload.c',
     'settings.c',

@@ -84,8 +84,11 @@ static bool refuse_without_rules(const struct fl_gateway *gateway, struct fl_out
 {
     fl_outcome_set(outcome, FL_REASON_NODE_STARTING);
     outcome->status.message =
-        fl_router_has_leader(gateway->router)
-            ? "the access rules are not loaded yet: retry shortly"
+        fl_router_has_leader(gateway->router) ? "the access rules are not loaded yet: retry shortly"
+        : !fl_gateway__has_node(gateway)
+            ? "no leader since this process started, so it could not load the access rules. Start "
+              "any nodes that are down, and check the network. Also check that this gateway's "
+              "`peer` list and `cluster_id` are up to date"
             : "no leader since this process started, so it could not load the access rules. Start "
               "any nodes that are down, and check the network. If most nodes have lost their data, "
               "run `fencelock restore` with a backup or a surviving node's directory. If you have "

@@ -37,10 +37,11 @@ struct kind {
     "Check the other nodes with --endpoints: if they have a leader, this endpoint is cut off. "
 
 static const struct kind
-    no_node = {"NO_LEADER",
-               "Start the nodes that are down, and check the network to their peer ports. If the "
-               "cluster is new or was restored, restart this gateway. If most nodes are gone for "
-               "good, run `fencelock restore`."},
+    no_node =
+        {"NO_LEADER",
+         "Start the nodes that are down, and check the network to their peer ports. If "
+         "members were replaced, or the cluster has a new ID, update `peer` and `cluster_id`, "
+         "and restart this gateway. To see the state of the cluster, pass a node in --endpoints."},
     not_formed =
         {"NOT_FORMED",
          "Check the other nodes too, with --endpoints. To create a new cluster, run `fencelock "
@@ -56,7 +57,9 @@ static const struct kind
                                   "`fencelock node replace` once there is a leader."},
     no_leader = {"NO_LEADER", COMPARE_OTHERS
                  "Otherwise start the nodes that are down. If they run, check the network between "
-                 "their peer ports. If most of them are gone for good, run `fencelock restore`."},
+                 "their peer ports. If members were replaced while a node was down, restart that "
+                 "node with the current members in `peer`. Only if most of the current members are "
+                 "gone for good, run `fencelock restore`."},
     leader_cut_off = {"NO_LEADER", "Check the status of the other nodes with --endpoints. Check "
                                    "the network between this process and the leader's peer port."},
     no_election = {"NO_LEADER",

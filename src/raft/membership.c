@@ -266,11 +266,26 @@ static int add_newcomer(struct fl_membership *ms, const struct fl_newcomer *newc
     return r;
 }
 
+/* The leader meets such a node again every second. */
+#define HINT_EVERY_MS 60000
+
+static void explain_no_replacement(struct fl_membership *ms, uint64_t node)
+{
+    if (ms->now_ms < ms->next_hint_ms)
+        return;
+    ms->next_hint_ms = ms->now_ms + HINT_EVERY_MS;
+    fl_warn("member",
+            "node %" PRIu64 " is empty, but is not replaced automatically, because its `peer` list "
+            "names no other member. If it belongs to this cluster, update that list, and run "
+            "`fencelock node replace %" PRIu64 "`",
+            node, node);
+}
+
 /* An empty node with a member's node ID may be meant for another cluster, so its --peer options
  * decide. It is accepted if they name another of our members at the right address. It is also
  * accepted if they name only the node itself, as on the first node of a cluster that began with one
  * node. Otherwise the operator must add it. */
-bool fl_membership_may_replace(const struct fl_membership *ms, const struct fl_handshake *theirs,
+bool fl_membership_may_replace(struct fl_membership *ms, const struct fl_handshake *theirs,
                                const char *dialled)
 {
     struct fl_member_list list = fl_member_list_of(ms->engine);
@@ -288,6 +303,8 @@ bool fl_membership_may_replace(const struct fl_membership *ms, const struct fl_h
             return true;
         names_strangers = names_strangers || strcmp(address, dialled) != 0;
     }
+    if (names_strangers)
+        explain_no_replacement(ms, node);
     return !names_strangers;
 }
 

@@ -33,6 +33,7 @@ struct fl_membership {
     uint16_t level; /* the format level that the log has reached */
 
     uint64_t now_ms;
+    uint64_t next_hint_ms; /* for logging why an empty node is not replaced */
     struct fl_newcomer {
         uint64_t node; /* 0: a free slot */
         char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
@@ -65,8 +66,8 @@ int fl_membership_check_successor(struct fl_membership *membership, uint64_t now
 uint64_t fl_membership_stored_by(const struct fl_membership *membership, uint64_t server);
 
 /* Whether the empty node that answers at `dialled` may replace its lost directory automatically. */
-bool fl_membership_may_replace(const struct fl_membership *membership,
-                               const struct fl_handshake *theirs, const char *dialled);
+bool fl_membership_may_replace(struct fl_membership *membership, const struct fl_handshake *theirs,
+                               const char *dialled);
 /* Reports that a node answers at `dialled`. With `is_wanted`, the node is added without an
  * operator's order. Returns true if the caller should run fl_membership_step() now. */
 bool fl_membership_meet(struct fl_membership *membership, uint64_t now_ms,

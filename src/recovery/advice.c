@@ -66,7 +66,7 @@ void fl_advise_lone_node(char *why, size_t size)
     if (remedy != NULL)
         snprintf(remedy, size - (size_t)(remedy - why),
                  ". Keep the damaged directory, because too few other nodes are configured to "
-                 "rebuild this node. Run `fencelock restore` on this directory if it passes "
-                 "`fencelockd --check-backup`, or else on a backup. If the cluster does have more "
-                 "nodes, see docs/operations/recovery.md instead");
+                 "rebuild this node. If the cluster has more nodes, list them all in `peer`, and "
+                 "start again. Otherwise run `fencelock restore` on this directory if it passes "
+                 "`fencelockd --check-backup`, or else on a backup");
 }

@@ -339,6 +339,21 @@ static int print_result(struct node_command *o, int r, const char *done)
     return 0;
 }
 
+/* Nothing fails until the last listed node is gone, which may be years later. */
+static int print_departure(struct node_command *o, int r, uint64_t node_id, const char *done)
+{
+    int code = print_result(o, r, done);
+
+    if (r == 0)
+        fprintf(stderr,
+                "fencelock node: now update each list that names node %" PRIu64 ":\n"
+                "  - the clients' endpoints or their DNS name: clients do not discover nodes\n"
+                "  - `peer` on every node and separate gateway\n"
+                "  - load balancers, and the targets of your monitoring\n",
+                node_id);
+    return code;
+}
+
 static int run_add(struct node_command *o)
 {
     o->votes = !o->stays_standby;
@@ -368,7 +383,8 @@ static int run_remove(struct node_command *o)
         r = fail_for_node(o, r, o->node_id,
                           "is not a member: see fencelock node ls. To succeed if it was already "
                           "removed, add --if-member");
-    return print_result(o, r == 0 ? apply_change(o, &removal) : r, "was removed: you can stop it");
+    return print_departure(o, r == 0 ? apply_change(o, &removal) : r, o->node_id,
+                           "was removed: you can stop it");
 }
 
 /* For a node that lost its data and runs with an empty directory. */
@@ -404,7 +420,8 @@ static int run_replace(struct node_command *o)
     if (r == 0 && view.old.directories == 0 && view.node.directories == 0)
         r = fail_for_node(o, FL_E_NOT_FOUND, o->other_id, "is not a member: see fencelock node ls");
     o->votes = r == 0 && view.old.will_vote && !o->stays_standby;
-    return print_result(o, r == 0 ? apply_change(o, &addition) : r, "has replaced the old node");
+    return print_departure(o, r == 0 ? apply_change(o, &addition) : r, o->other_id,
+                           "has replaced the old node");
 }
 
 static void print_members(const struct node_command *o, const struct fl_node_status *leader)
