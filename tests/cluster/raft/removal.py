@@ -7,7 +7,7 @@ import unittest
 
 from cluster.daemon.hand_over import await_goaway
 from cluster.security.connection_limits import PREFACE, call, outcome
-from rig import PATIENCE, Bed, Certs, Proxy, wait_for
+from rig import PATIENCE, Bed, Certs, Proxy, ask_http, is_listening, wait_for
 from rig.calls import Stub, error_of
 
 
@@ -40,7 +40,7 @@ class Plain(unittest.TestCase):
     def test_a_removed_node_is_told(self):
         self.bed.tool("node", "remove", "4", ids=[1])
         await_line(self.bed, [4], ("node", "refuses this node: this node was removed from the cluster"))
-        wait_for(lambda: error_of(self.bed.lock(4).create_session)[1] == "NO_LEADER", "the end of node 4's links")
+        wait_for(lambda: not is_listening(self.bed.grpc_ports[4]), "node 4 to close its client port")
         self.assertEqual(self.bed.terminate(4), 0)
 
     def test_the_members_shut_out_a_node_that_is_not_told(self):
@@ -54,8 +54,7 @@ class Plain(unittest.TestCase):
         for i in 1, 2, 3:
             await_line(bed, [4], (f"not using node {i}", "it does not count this node as a member"))
         await_line(bed, [4], ("this node was removed from the cluster. Stop it",))
-        wait_for(lambda: error_of(bed.lock(4).create_session)[1] == "NO_LEADER", "node 4 to act as if it were cut off")
-        self.assertEqual(list(bed.statuses(4)), [4])
+        wait_for(lambda: not is_listening(bed.grpc_ports[4]), "node 4 to close its client port")
         await_service(bed.lock(1))
 
 
@@ -80,6 +79,17 @@ class Holders(unittest.TestCase):
         self.assertEqual(outcome(link, PREFACE + call()), "answered")
         bed.tool("node", "remove", "4", ids=[1])
         await_goaway(link)
+
+    def test_the_log_and_the_http_port_say_why_the_client_port_is_closed(self):
+        bed = self.enterContext(Bed(nodes=4, http=True))
+        self.assertIn("update each list that names node 4", bed.tool("node", "remove", "4", ids=[1]).stderr)
+        await_line(bed, [4], ("was removed", "client port now refuses connections"))
+        ready, called = ask_http(bed.http[4], "/readyz"), ask_http(bed.http[4], "/v1/LockService/CreateSession", {})
+        for answer in ready, called:
+            self.assertEqual(answer.status, 503)
+            self.assertIn("this node was removed", str(answer.body))
+        self.assertEqual(called.headers["Connection"], "close")
+        self.assertEqual(ask_http(bed.http[4], "/healthz").status, 200)
 
 
 class OnlyEndpoint(unittest.TestCase):

@@ -168,8 +168,9 @@ class Cluster(contextlib.ExitStack):
             except grpc.RpcError:
                 return None  # an election
             time.sleep(0.2)
-            if self.bed.lock(node).Status().nodes[0].token >= token:
-                return True
+            with contextlib.suppress(grpc.RpcError):  # a removed node closes its client port
+                if self.bed.lock(node).Status().nodes[0].token >= token:
+                    return True
             return None if any(member.node_id == node and member.reachable for member in members) else False
         return has_access
 
