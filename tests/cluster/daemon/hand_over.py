@@ -8,12 +8,13 @@ import unittest
 import grpc
 
 from cluster.security.connection_limits import GOAWAY, PREFACE, call, outcome
-from rig import PATIENCE, Bed, ask_http, free_address, wait_for
+from rig import PATIENCE, Bed, ask_http, free_address, metrics, wait_for
 from rig.calls import Stub
 from rig.holders import Holders
 
 MANY = 450  # the last one gets its notice after 13 s
 BEGUN, CUT_SHORT = "client connections gradually", "no other node can take over"
+SERVING, NOT_SERVING = b"\x08\x01", b"\x08\x02"
 
 
 def await_goaway(link):
@@ -70,6 +71,27 @@ class HandOver(unittest.TestCase):
         self.assertEqual(outcome(last, call(stream=3), 3), "answered")
         gateway.terminate()
         self.assertEqual(gateway.wait(PATIENCE), 128 + signal.SIGTERM)
+
+    def test_a_stopping_voter_fails_each_check_except_the_watch_of_its_clients(self):
+        bed = self.enterContext(Bed(nodes=3, http=True))
+        leader = bed.leader()
+        stopped = leader % 3 + 1
+        wait_for(lambda: all(ask_http(port, "/readyz").status == 200 for port in bed.http.values()), "ready nodes")
+        first, *_ = self.crowd_at(bed.endpoints([stopped]))
+        bed.nodes[stopped].process.terminate()
+        await_goaway(first)
+        with grpc.insecure_channel(bed.endpoints([stopped])) as channel:
+            watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", PATIENCE)
+            wait_for(lambda: next(watch) == SERVING, "the watch to report SERVING")
+            self.assertEqual(channel.unary_unary("/grpc.health.v1.Health/Check")(b"", PATIENCE), NOT_SERVING)
+        status = bed.tool("status", "--check", ids=[leader], check=False)
+        self.assertNotEqual(status.returncode, 0)
+        self.assertRegex(status.stdout, rf"(?s)2 of 3 voters.*node {stopped} \S+ is stopping")
+        wait_for(lambda: any(member.stopping for member in bed.lock(leader).Status().nodes[0].members), "the gossip")
+        bed.kill(stopped)
+        bed.start(stopped)
+        wait_for(lambda: metrics(bed.http[leader])["fencelock_voters_up"] == 3, "the restarted voter to count")
+        wait_for(lambda: bed.tool("status", "--check", check=False).returncode == 0, "a healthy status")
 
     def test_few_clients_leave_at_once(self):
         bed = self.enterContext(Bed(nodes=3))
