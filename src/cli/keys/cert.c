@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "base/clock.h"
 #include "base/value.h"
 #include "cli/cli.h"
 #include "cli/keys/certificate.h"
@@ -63,12 +64,15 @@ static bool is_name(const char *name)
            strcmp(name, CERTIFICATE_CA) != 0;
 }
 
-/* The time makes the name unique, also for TLS libraries that look for the issuer by name. */
-static const char *name_ca(int64_t now_s, char *out, size_t size)
+/* The time makes the name unique, because TLS libraries find an issuer and its revocation list by
+ * name. A script can create and renew a CA within one second. */
+static const char *name_ca(char *out, size_t size)
 {
-    time_t now = (time_t)now_s;
+    uint64_t now_ms = fl_wall_ms();
+    time_t now = (time_t)(now_ms / 1000);
+    size_t len = strftime(out, size, "Fencelock CA of %Y-%m-%d %H:%M:%S", gmtime(&now));
 
-    strftime(out, size, "Fencelock CA of %Y-%m-%d %H:%M:%S", gmtime(&now));
+    snprintf(out + len, size - len, ".%03u", (unsigned)(now_ms % 1000));
     return out;
 }
 
@@ -87,7 +91,7 @@ static bool ensure_ca(const struct cert_request *request, char *error)
         snprintf(error, CERTIFICATE_ERROR_BYTES, "%s: %s", request->dir, strerror(errno));
         return false;
     }
-    if (!certificate_make_ca(request->dir, name_ca(now_s, name, sizeof name), now_s - EARLIER_S,
+    if (!certificate_make_ca(request->dir, name_ca(name, sizeof name), now_s - EARLIER_S,
                              now_s + CA_VALID_S, error))
         return false;
     if (!request->common->json)
@@ -135,7 +139,7 @@ static int change_ca(struct cert_request *request)
                                "certificates, and then drop the old CA");
     if (!ensure_ca(request, error) ||
         !(request->drops_old_cas ? certificate_drop_old_cas(dir, error)
-                                 : certificate_renew_ca(dir, name_ca(now_s, name, sizeof name),
+                                 : certificate_renew_ca(dir, name_ca(name, sizeof name),
                                                         now_s - EARLIER_S, now_s + valid_s, error)))
         return cli_error("%s", error);
     if (!cli_sync_directory(dir))
