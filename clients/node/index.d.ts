@@ -227,6 +227,8 @@ export interface Leader {
   value: string;
 }
 
+export type LeadOptions = Pick<LockOptions, "signal" | "maxHold" | "value">;
+
 /** One session with the cluster. An open client does not keep the process alive. A call that waits does. */
 export class Client {
   constructor(options: ClientOptions);
@@ -242,6 +244,12 @@ export class Client {
 
   /** For locks that a function cannot enclose: call release() yourself. */
   acquire(name: Names, options?: LockOptions): Promise<Lock>;
+
+  /** Calls `work` each time this process becomes the leader. `lock.signal` aborts when the work must stop. When the work has
+   * ended, the process releases the lock and competes again, even during an outage. Resolves when `signal` aborts or the
+   * client is closed. Rejects if the work fails while it is leading, other than with a lost lock or Unavailable. */
+  lead(name: string, options: LeadOptions, work: (lock: Lock) => unknown): Promise<void>;
+  lead(name: string, work: (lock: Lock) => unknown, options?: LeadOptions): Promise<void>;
 
   /** Makes this process a candidate until the election is closed. */
   election(name: string, options?: ElectionOptions): Election;

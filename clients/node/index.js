@@ -8,6 +8,7 @@ const {
 } = require("./errors");
 const { kit } = require("./fence");
 const { FenceError, fenced } = require("./fenced");
+const { lead } = require("./lead");
 const { Lock, asyncDispose, runUnderLock } = require("./lock");
 const { lib } = require("./native");
 const { callbacks, functions } = require("./relay");
@@ -64,6 +65,11 @@ class Client {
 
   async releaseLease(name, leaseId) {
     await this.#session.request(lib.fl_release_lease_async, [text(name, "name"), text(leaseId, "leaseId")]);
+  }
+
+  async lead(name, options, work) {
+    if (typeof options === "function") [options, work] = [work, options];
+    await this.#session.track(lead(this.#session, text(name, "name"), options, work));
   }
 
   election(name, options) {

@@ -4,10 +4,11 @@ from __future__ import annotations
 import ctypes
 import functools
 import sys
+import threading
 import weakref
 from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Union
 
-from . import _exit, _native, _schedulers, _values
+from . import _exit, _lead, _native, _schedulers, _values
 from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
 from ._arguments import NO_PERMITS, lease_milliseconds, member_list, native_mode, pool_size, taken_permits
 from ._call import Call
@@ -179,6 +180,16 @@ class Client(Closable, ProcessLocal):
         call.start(lib.fl_release_lease_async, text(name, "name"), text(lease_id, "lease_id"))
         yield call
         call.check()
+
+    def lead(self, name: str, work: Callable[[Lock, threading.Event], object], *, max_hold: Seconds = 0,
+             value: Optional[str] = None) -> None:
+        """Calls work(lock, stop) on a new thread each time this process becomes the leader. The event `stop` is set
+        when the work must stop. When the work has ended, the process releases the lock and competes again, even during
+        an outage. The options are the same as for lock().
+
+        Returns when the client is closed. An exception from a signal handler stops the work, and is then raised. So is
+        an exception of work that is still leading, other than a lost lock or Unavailable."""
+        _lead.lead(self, name, work, max_hold=max_hold, value=value)
 
     def election(self, name: str, *, on_elected: Optional[Callable[[int], object]] = None,
                  on_deposed: Optional[Callable[[LostCause], object]] = None, max_hold: Seconds = 0,

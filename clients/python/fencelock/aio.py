@@ -12,9 +12,9 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sys
-from typing import Any, Coroutine, Iterable, List, NoReturn, Optional, Union, cast
+from typing import Any, Awaitable, Callable, Coroutine, Iterable, List, NoReturn, Optional, Union, cast
 
-from . import _client, _lock
+from . import _client, _lead, _lock
 from ._arguments import Seconds
 from ._claim import claim_async as claim
 from ._decorator import F
@@ -41,6 +41,12 @@ class Client(AsyncClosable, _client.Client):
     @names_and_options_of(lock)
     def lock_all(self, names: Iterable[Union[str, Member]], **options: Any) -> Lock:
         return cast(Lock, super().lock_all(names, **options))
+
+    async def lead(self, name: str, work: Callable[[Lock], Awaitable[object]], *,  # type: ignore[override]
+                   max_hold: Seconds = 0, value: Optional[str] = None) -> None:
+        """Runs work(lock) in a new task each time this process becomes the leader, and cancels it once when it must
+        stop. If you cancel this call, it waits for the work's clean-up. Otherwise as fencelock.Client.lead()."""
+        await _lead.lead_async(self, name, work, max_hold=max_hold, value=value)
 
     async def release_lease(self, name: str, lease_id: str) -> None:  # type: ignore[override]
         """Ends a lease by its ID, as fencelock.Client.release_lease() does."""

@@ -191,6 +191,26 @@ public final class Client implements AutoCloseable {
         return new FencedReadWriteLock(this, name);
     }
 
+    /**
+     * Runs the work on a new thread each time this process becomes the leader, and interrupts that thread once when the work must
+     * stop. When the work has ended, the process releases the lock and competes again, even during an outage. Returns when the
+     * client is closed.
+     *
+     * @throws E                    the work failed while it was leading, other than with a lost lock or {@link Unavailable}
+     * @throws InterruptedException the caller was interrupted, and the work has ended
+     */
+    public <E extends Exception> void lead(String name, Lock.Work<E> work) throws E, InterruptedException {
+        lead(name, new LockOptions(), work);
+    }
+
+    /** {@link #lead(String, Lock.Work)} with options, except for leases and {@link LockOptions#newestOnly}. */
+    public <E extends Exception> void lead(String name, LockOptions options, Lock.Work<E> work) throws E, InterruptedException {
+        var terms = required(options, "options").toNative(FOREVER);
+        if (terms.lease_ms != 0 || terms.lease_id != null || terms.newest_only != 0)
+            throw new InvalidArgument("options", "lead() does not support newestOnly or leases, because it rejoins the queue");
+        Term.lead(this, name, options, required(work, "work"));
+    }
+
     /** Makes this process a candidate until the election is closed. */
     public Election election(String name, ElectionOptions options) {
         return whileOpen(client -> new Election(this, client, name, options));

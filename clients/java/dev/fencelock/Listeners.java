@@ -9,6 +9,7 @@ import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BooleanSupplier;
 
 /**
  * Runs the application's listeners of one client, in order. Not on the native callback thread: a listener may acquire a
@@ -96,13 +97,21 @@ final class Listeners {
 
     /** For errors that no listener gets. */
     static void warn(String message) {
-        System.getLogger("dev.fencelock").log(System.Logger.Level.WARNING, message);
+        warn(message, null);
+    }
+
+    static void warn(String message, Throwable cause) {
+        System.getLogger("dev.fencelock").log(System.Logger.Level.WARNING, message, cause);
     }
 
     /** For threads that report losses, because the log may block. */
     static void warnLater(String message) {
+        warnLater(message, null);
+    }
+
+    static void warnLater(String message, Throwable cause) {
         try {
-            WARNINGS.execute(() -> warn(message));
+            WARNINGS.execute(() -> warn(message, cause));
         } catch (OutOfMemoryError noThread) {
             // The message stays queued until the next warning.
         }
@@ -110,9 +119,13 @@ final class Listeners {
 
     /** Warns if a listener that starts now is slow to end. */
     static void warnUnlessDone(CompletableFuture<?> end, String message) {
+        warnIf(() -> !end.isDone(), BLOCKED_NANOS, message);
+    }
+
+    static void warnIf(BooleanSupplier stillRuns, long delayNanos, String message) {
         try {
-            CompletableFuture.delayedExecutor(BLOCKED_NANOS, TimeUnit.NANOSECONDS, Runnable::run).execute(() -> {
-                if (!end.isDone())
+            CompletableFuture.delayedExecutor(delayNanos, TimeUnit.NANOSECONDS, Runnable::run).execute(() -> {
+                if (stillRuns.getAsBoolean())
                     warnLater(message);
             });
         } catch (OutOfMemoryError noThread) {

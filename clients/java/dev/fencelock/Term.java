@@ -1,0 +1,119 @@
+package dev.fencelock;
+
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * One leadership of {@link Client#lead}. The work has its own thread: on the caller's thread, the interrupt for a loss would look
+ * like the interrupt for a shutdown.
+ */
+final class Term {
+    private static final int INVALID = -2, DENIED = -17;
+    /** How long the work can take to stop without a warning. */
+    private static final int PATIENCE_SECONDS = 5;
+
+    private final Lock lock;
+    private final Thread thread;
+    private final AtomicBoolean mustStop = new AtomicBoolean();
+    /** The caller reads them once the thread has ended. A lock error is a loss. */
+    private Throwable workError, lockError;
+
+    private Term(Lock lock, Lock.Work<?> work) {
+        this.lock = lock;
+        thread = new Thread(() -> workAndRelease(work), "fencelock-leader " + lock.name());
+    }
+
+    static <E extends Exception> void lead(Client client, String name, LockOptions options, Lock.Work<E> work)
+        throws E, InterruptedException {
+        for (int loggedCode = 0; client.closer() == null; pause(client)) {
+            Lock lock;
+            try {
+                lock = client.acquire(name, Client.FOREVER, options);
+            } catch (FencelockException | IllegalStateException error) {
+                if (client.closer() != null)
+                    return;
+                if (!(error instanceof FencelockException refusal) || refusal.code() == INVALID || refusal.code() == DENIED)
+                    throw error;
+                if (refusal.code() != loggedCode)
+                    Listeners.warnLater("cannot become the leader of " + name + ", retrying: " + error.getMessage());
+                loggedCode = refusal.code();
+                continue;
+            }
+            loggedCode = 0;
+            var term = new Term(lock, work);
+            term.run();
+            term.<E>report(client.closer() != null);
+        }
+    }
+
+    private static void pause(Client client) throws InterruptedException {
+        if (client.closer() == null)
+            Thread.sleep(ThreadLocalRandom.current().nextLong(1000, 1200));
+    }
+
+    /** Waits for the end of the work, even if the caller is interrupted. */
+    private void run() throws InterruptedException {
+        try {
+            thread.start();
+        } catch (OutOfMemoryError noThread) {
+            lock.free();
+            throw noThread;
+        }
+        lock.whenLost().thenRun(this::stopWork);
+        InterruptedException interruption = null;
+        while (thread.isAlive()) {
+            try {
+                thread.join();
+            } catch (InterruptedException e) {
+                interruption = e;
+                stopWork();
+            }
+        }
+        if (interruption != null) {
+            report(true);
+            throw interruption;
+        }
+    }
+
+    private void workAndRelease(Lock.Work<?> work) {
+        try {
+            lock.runAndClose(held -> {
+                try {
+                    work.run(held);
+                } catch (Throwable error) {
+                    workError = error;
+                }
+            });
+        } catch (FencelockException error) {
+            lockError = error;
+        }
+    }
+
+    /** Only once: a second interrupt would cut the work's clean-up short. */
+    private void stopWork() {
+        if (mustStop.getAndSet(true))
+            return;
+        thread.interrupt();
+        Listeners.warnIf(thread::isAlive, TimeUnit.SECONDS.toNanos(PATIENCE_SECONDS),
+            "the leader of " + lock.name() + " must stop, but its work still runs");
+    }
+
+    /** Logs why the term has ended, or throws the work's error. Only work that had to stop may fail in any way. */
+    @SuppressWarnings("unchecked") // the work throws only E and unchecked exceptions
+    private <E extends Exception> void report(boolean isLast) throws E {
+        if (workError instanceof Error error)
+            throw error;
+        boolean isExpected = workError == null || workError instanceof LockLost || workError instanceof LostAfterCommit
+            || workError instanceof Unavailable;
+        if (!isExpected && !isLast && lockError == null)
+            throw (E) workError;
+        Throwable unexpected = isExpected || workError instanceof InterruptedException ? null : workError;
+        Throwable cause = lockError != null ? lockError : workError;
+        String why = lock.loss().map(Loss::message).orElse(cause != null ? cause.getMessage() : "its work has returned");
+        if (!isLast)
+            Listeners.warnLater("the leadership of " + lock.name() + " has ended, competing again: " + why, unexpected);
+        else if (unexpected != null) // not later, because the process may end next
+            Listeners.warn("the leader of " + lock.name() + " failed while it was stopping", unexpected);
+    }
+}

@@ -1,0 +1,86 @@
+"use strict";
+// Client.lead(): waits for an ordinary lock, runs the work under it, and begins again.
+/** @import { Session } from "./session" */
+const { setTimeout: sleep } = require("node:timers/promises");
+const { inspect, types } = require("node:util");
+const check = require("./arguments");
+const { FencelockError, InvalidArgument, LockLost, LostAfterCommit, PermissionDenied, Unavailable } = require("./errors");
+const { Lock, runUnderLock } = require("./lock");
+const { warn } = require("./notices");
+
+/** @typedef {{hasBegun?: boolean, lockError?: FencelockError, workError?: any}} Term */
+
+const OPTIONS = { signal: check.signal, maxHold: check.milliseconds, value: check.text };
+const FINAL_CODES = [InvalidArgument.defaults.code, PermissionDenied.defaults.code];
+const ENDS_OF_A_TERM = [LockLost, LostAfterCommit, Unavailable];
+/** How long the work can take to stop without a warning. */
+const PATIENCE_MS = 5000;
+
+/** The lock gets a signal that also aborts when the caller cancels, and for whatever the work leaves behind.
+ * @param {{name: string, signal: AbortSignal}} lock @param {Function} work @param {AbortSignal} [signal] */
+async function runWork(lock, work, signal) {
+  signal?.throwIfAborted();
+  const stopper = new AbortController(), sources = signal ? [lock.signal, signal] : [lock.signal];
+  /** @type {NodeJS.Timeout | undefined} */
+  let warning;
+  const stop = () => {
+    warning ??= setTimeout(warn, PATIENCE_MS, `the leader of ${lock.name} must stop, but its work still runs`).unref();
+    stopper.abort(sources.find((source) => source.aborted)?.reason);
+  };
+  for (const source of sources) source.addEventListener("abort", stop);
+  lock.signal = stopper.signal;
+  try {
+    return await work(lock);
+  } finally {
+    for (const source of sources) source.removeEventListener("abort", stop);
+    clearTimeout(warning);
+    stopper.abort();
+  }
+}
+
+/** One wait, and the leadership that follows it. `lockError`: the wait has failed, or the lock was lost.
+ * @param {Session} session @param {string} name @param {{signal?: AbortSignal}} options @param {Function} work */
+async function runTerm(session, name, options, work) {
+  /** @type {Term} */
+  const term = {};
+  try {
+    await runUnderLock(() => Lock.acquire(session, name, { ...options, wait: Infinity }), (/** @type {any} */ lock) => {
+      term.hasBegun = true;
+      return runWork(lock, work, options.signal).catch((error) => { term.workError = error; });
+    });
+  } catch (error) {
+    if (error instanceof FencelockError && !FINAL_CODES.includes(error.code)) term.lockError = error;
+    else if (!options.signal?.aborted) throw error;
+  }
+  return term;
+}
+
+/** Only work that had to stop may fail in any way.
+ * @param {string} name @param {any} error @param {boolean} hadToStop @param {AbortSignal} [signal] */
+function handleWorkError(name, error, hadToStop, signal) {
+  if (ENDS_OF_A_TERM.some((type) => error instanceof type)) return;
+  if (!hadToStop) throw error;
+  if (error?.name !== "AbortError" && error !== signal?.reason)
+    warn(`the leader of ${name} failed while it was stopping: ${inspect(error)}`);
+}
+
+/** @param {Session} session @param {string} name @param {unknown} options @param {unknown} work */
+async function lead(session, name, options, work) {
+  if (typeof work !== "function" || types.isGeneratorFunction(work))
+    throw new TypeError("work must be a function, and not a generator: lead(name, options, work)");
+  const given = check.options(options, "lead()", OPTIONS), { signal } = given;
+  const isOver = () => Boolean(signal?.aborted || session.closing);
+  let loggedCode;
+  while (!isOver()) {
+    const term = await runTerm(session, name, given, work), { hasBegun, lockError, workError } = term;
+    if ("workError" in term) handleWorkError(name, workError, Boolean(lockError) || isOver(), signal);
+    if (isOver()) return;
+    const error = lockError ?? workError, why = error?.message ?? "its work has returned";
+    if (hasBegun) warn(`the leadership of ${name} has ended, competing again: ${why}`);
+    else if (error.code !== loggedCode) warn(`cannot become the leader of ${name}, retrying: ${why}`);
+    loggedCode = hasBegun ? undefined : error.code;
+    await sleep(1000 + 200 * Math.random(), null, { signal }).catch(() => {});
+  }
+}
+
+module.exports = { lead };

@@ -1,0 +1,228 @@
+"""Client.lead(): waits for an ordinary lock, runs the work under it, and begins again.
+
+The work never runs on the caller's thread or task. A loss, a close and the caller's cancellation can come in any order,
+and only the first of them may reach the work: a second cancellation would cut its clean-up short. And a signal handler
+that closes the client could not wait for work that it has interrupted.
+"""
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import functools
+import inspect
+import random
+import threading
+import time
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Callable, List, Optional
+
+from ._alarms import set_alarm
+from ._decorator import _finished
+from ._errors import FORKED, Error, InvalidArgument, InvalidType, LockLost, LostAfterCommit, PermissionDenied
+from ._errors import Unavailable, errors_in
+from ._listeners import Listeners, log
+from ._lock import Lock
+from ._values import LostCause
+from ._waiting import Flag
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+Work = Callable[..., Any]
+_PATIENCE = 5  # seconds that the work can take to stop without a warning
+_FINAL_CODES = InvalidArgument.code, PermissionDenied.code, FORKED
+_ENDS_OF_A_TERM = LockLost, LostAfterCommit, Unavailable
+
+
+def lead(client: Client, name: str, work: Work, **options: Any) -> None:
+    _check_work(work, "lock", "stop")
+    if inspect.iscoroutinefunction(work):
+        raise InvalidType("work is a coroutine function: use lead() of fencelock.aio.Client", field="work")
+    candidate = _Candidate(client, name)
+    while client.state != "closed":
+        term = _ThreadTerm(name, work)
+        term.run(client.lock(name, wait=None, on_lost=term.on_lost, **options))
+        time.sleep(candidate.pause_after(term))
+
+
+async def lead_async(client: Client, name: str, work: Work, **options: Any) -> None:
+    _check_work(work, "lock")
+    candidate = _Candidate(client, name)
+    while client.state != "closed":
+        term = _TaskTerm(name, work)
+        await term.run(client.lock(name, wait=None, **options))
+        await asyncio.sleep(candidate.pause_after(term))
+
+
+def _check_work(work: Work, *parameters: str) -> None:
+    """A standby would otherwise find the mistake only when it has to take over."""
+    if inspect.isgeneratorfunction(work) or inspect.isasyncgenfunction(work):
+        raise InvalidType("work must not be a generator, which would run after the release", field="work")
+    try:
+        with suppress(ValueError):  # a compiled function may have no signature
+            inspect.signature(work, follow_wrapped=False).bind(*parameters)
+    except TypeError:
+        raise InvalidType(f"work must be a function that takes ({', '.join(parameters)})", field="work") from None
+
+
+class _Candidate:
+    """Decides after each term whether lead() continues."""
+
+    def __init__(self, client: Client, name: str):
+        self._client, self._name, self._warnings = client, name, Listeners(name)
+        self._logged_code = 0
+
+    def pause_after(self, term: _Term) -> float:
+        """Returns the seconds until the next wait, or raises the error that ends lead()."""
+        is_closed, error, bug = self._client.state == "closed", term.lock_error, term.unexpected_error
+        if error is not None and error.code in _FINAL_CODES:
+            raise error
+        if bug is not None and not (isinstance(bug, Exception) and (error or is_closed)):
+            raise bug  # only work that has lost its lock may fail in any way
+        if is_closed:
+            term.report_failed_stop()
+            return 0
+        warn = functools.partial(self._warnings.call, functools.partial(log.warning, exc_info=bug))  # the log may block
+        if term.has_begun:
+            self._logged_code = 0
+            why = getattr(error, "cause", None) or error or term.work_error or "its work has returned"
+            warn("the leadership of %s has ended, competing again: %s", self._name, why)
+        elif error is not None and error.code != self._logged_code:
+            self._logged_code = error.code
+            warn("cannot become the leader of %s, retrying: %s", self._name, error)
+        return random.uniform(1, 1.2)
+
+
+class _Term:
+    """One wait, and the leadership that follows it."""
+
+    def __init__(self, name: str, work: Work):
+        self._name, self._work, self._ended = name, work, Flag()
+        self.has_begun = False
+        self.lock_error: Optional[Error] = None  # the wait has failed, or the lock was lost
+        self.work_error: Optional[BaseException] = None
+
+    @property
+    def unexpected_error(self) -> Optional[BaseException]:
+        is_expected = all(isinstance(each, _ENDS_OF_A_TERM) for each in errors_in(self.work_error))
+        return None if is_expected else self.work_error
+
+    def report_failed_stop(self) -> None:
+        if self.unexpected_error is not None:
+            log.warning("the leader of %s failed while it was stopping", self._name, exc_info=self.work_error)
+
+    def _warn_if_running(self) -> None:
+        if self.has_begun and not self._ended.is_set:
+            log.warning("the leader of %s must stop, but its work still runs", self._name)
+
+
+class _ThreadTerm(_Term):
+    """The work's thread releases the lock. So a second Ctrl-C ends lead(), but takes no lock from running work."""
+
+    def __init__(self, name: str, work: Work):
+        super().__init__(name, work)
+        self._stop = threading.Event()
+        self._granted: List[Lock] = []  # the thread that removes the hold releases it
+
+    def run(self, lock: Lock) -> None:
+        try:
+            self._acquire_and_wait(lock)
+        except BaseException:  # of a signal handler, or because no thread can start
+            self._stop_work(waits=False)
+            self._work_and_release()
+            self._stop_work(waits=True)
+            self.report_failed_stop()
+            raise
+
+    def on_lost(self, cause: LostCause) -> None:
+        self._stop_work(waits=cause.name == "client_closed")  # a closing client waits for this listener
+
+    def _acquire_and_wait(self, lock: Lock) -> None:
+        try:
+            self._granted.append(lock.acquire())
+        except Error as error:
+            self.lock_error = error
+            return
+        threading.Thread(target=contextvars.copy_context().run, args=(self._work_and_release,),
+                         name=f"fencelock-leader {self._name}", daemon=True).start()
+        self._ended.wait()
+
+    def _stop_work(self, waits: bool) -> None:
+        if not self._stop.is_set():
+            self._stop.set()
+            set_alarm(_PATIENCE, self._warn_if_running)
+        if waits and self.has_begun:
+            self._ended.wait()
+
+    def _work_and_release(self) -> None:
+        try:
+            hold = self._granted.pop()
+        except IndexError:
+            return
+        try:
+            self.has_begun = True  # first: a later stop waits for the work, and an earlier one is seen here
+            if hold.is_valid() and not self._stop.is_set():
+                _finished(self._work, self._work(hold, self._stop))
+        except BaseException as error:
+            self.work_error = error
+        try:
+            self._stop.set()  # for threads that the work has left behind
+            hold.__exit__(None, None, None)  # unlike release(), this accepts that the work has released the lock
+        except Error as error:
+            self.lock_error = error
+        finally:
+            self._ended.set()
+
+
+class _TaskTerm(_Term):
+    """The caller's task is inside `async with`, so a loss and a close also arrive as cancellations."""
+
+    _cancels = 0
+
+    async def run(self, lock: Lock) -> None:
+        try:
+            async with lock as hold:
+                await self._await_work(hold)
+        except (Error, asyncio.CancelledError) as error:
+            if isinstance(error, Error) and self._cancels < 2:
+                self.lock_error = error
+                return
+            self.report_failed_stop()
+            if isinstance(error, Error):  # before Python 3.11, the block takes the caller's cancellation for its own
+                raise asyncio.CancelledError from error
+            raise
+
+    async def _await_work(self, hold: Lock) -> None:
+        def stop_work() -> None:
+            self._cancels += 1
+            if self._cancels == 1:
+                task.cancel()
+                set_alarm(_PATIENCE, self._warn_if_running)
+
+        task, end = asyncio.create_task(self._call_work(hold)), _Uncancellable(stop_work)
+        task.add_done_callback(end.set_result)
+        await end
+        task.result()
+
+    async def _call_work(self, hold: Lock) -> None:
+        try:
+            self.has_begun = True
+            hold.check()
+            _finished(self._work, await self._work(hold))
+        except Exception as error:
+            self.work_error = error
+        finally:
+            self._ended.set()
+
+
+class _Uncancellable(asyncio.Future):  # type: ignore[type-arg]
+    """A task that awaits it gets its CancelledError only once the future is done. Unlike shield(), it reports the
+    cancellation synchronously: asyncio.run() cancels the work's task as well, and the two must arrive as one."""
+
+    def __init__(self, on_cancel: Callable[[], None]):
+        super().__init__()
+        self._on_cancel = on_cancel
+
+    def cancel(self, msg: object = None) -> bool:
+        self._on_cancel()
+        return False
