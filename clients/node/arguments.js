@@ -70,10 +70,10 @@ function lease(value, name) {
 }
 
 /** @param {unknown} value @param {string} name */
-function count(value, name) {
+function count(value, name, min = 0, max = 2 ** 32 - 1) {
   if (typeof value !== "number" && typeof value !== "bigint") throw wrongType(value, name, "a number");
-  if (!Number.isInteger(Number(value)) || value < 0 || value >= 2 ** 32)
-    throw new RangeError(`${name} must be a whole number from 0 to ${2 ** 32 - 1}, not ${value}`);
+  if (!Number.isInteger(Number(value)) || value < min || value > max)
+    throw new RangeError(`${name} must be a whole number from ${min} to ${max}, not ${value}`);
   return Number(value);
 }
 

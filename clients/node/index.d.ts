@@ -263,6 +263,11 @@ export class Client {
   /** Ends a lease by its ID and one of its names, also the rest of a lost set. LockLost: it was lost before. */
   releaseLease(name: string, leaseId: string): Promise<void>;
 
+  /** Takes a strict lock from its holder, whose token describe() shows. False: that token neither holds nor blocks the name.
+   * Needs the right `force`. The former holder may still be writing, and only a fence stops it. It is notified with `reason`,
+   * unless it has a lease. The request is sent once, so after Unavailable the lock may or may not be released. */
+  forceRelease(name: string, token: number | bigint, reason: string): Promise<boolean>;
+
   /** Who held a name, and why each hold ended. `ago`: start at that time. `max`: at most 1,000; default 100. */
   history(name: string, options?: { ago?: number; max?: number; signal?: AbortSignal }): Promise<History>;
 

@@ -19,6 +19,7 @@ const { follow } = require("./watch");
 
 const { text, file, flag, count, milliseconds } = check;
 const LEASE_ID_SIZE = 40;
+const STALE = -19;
 const OPTIONS = {
   endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: check.protection, timeout: milliseconds,
   ca: file, cert: file, key: file, serverName: text, credential: text, credentialFile: file, onState: check.listener,
@@ -65,6 +66,17 @@ class Client {
 
   async releaseLease(name, leaseId) {
     await this.#session.request(lib.fl_release_lease_async, [text(name, "name"), text(leaseId, "leaseId")]);
+  }
+
+  async forceRelease(name, token, reason) {
+    const args = [text(name, "name"), count(token, "token", 1, Number.MAX_SAFE_INTEGER), null, text(reason, "reason")];
+    try {
+      await this.#session.request(lib.fl_force_release_async, args);
+      return true;
+    } catch (error) {
+      if (error.code === STALE) return false;
+      throw error;
+    }
   }
 
   async lead(name, options, work) {

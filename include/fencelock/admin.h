@@ -117,6 +117,11 @@ FL_API int fl_force_release(struct fl_client *client, const char *name, uint64_t
 FL_API int fl_force_release_hold(struct fl_client *client, const char *name, uint64_t token,
                                  const char *by, const char *reason, bool *ret_was_lease,
                                  struct fl_error_info *error);
+/* As fl_force_release(), but if `by` is NULL, the holder is shown this client's name. `result` is
+ * NULL. The request is sent once, so the lock may be released even if no answer arrives. */
+FL_API int fl_force_release_async(struct fl_client *client, const char *name, uint64_t token,
+                                  const char *by, const char *reason, fl_done_callback done,
+                                  void *ctx, struct fl_error_info *error);
 /* Releases a lock of another session of the same owner, for scripts that stored the session's ID
  * and the lock's token. `session_id` may be NULL if the cluster supports "release_by_token". */
 FL_API int fl_release_by_token(struct fl_client *client, const char *session_id, const char *name,

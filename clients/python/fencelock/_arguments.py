@@ -16,6 +16,7 @@ from ._values import Member
 Path = Union[str, "os.PathLike[str]"]
 Seconds = Union[float, timedelta]
 UINT32_MAX = 2 ** 32 - 1
+TOKEN_MAX = 2 ** 53 - 1
 
 
 class _Default(int):
@@ -55,13 +56,13 @@ def endpoint_list(value: object) -> Optional[bytes]:
     return joined
 
 
-def count(value: Any, field: str) -> int:
+def count(value: Any, field: str, least: int = 0, most: int = UINT32_MAX) -> int:
     try:
         number = operator.index(value)
     except TypeError:
         raise wrong_type(value, field, "an integer") from None
-    if not 0 <= number <= UINT32_MAX:
-        raise InvalidArgument(f"{field} must be 0 to {UINT32_MAX}, not {number}", field=field)
+    if not least <= number <= most:
+        raise InvalidArgument(f"{field} must be {least} to {most}, not {number}", field=field)
     return number
 
 

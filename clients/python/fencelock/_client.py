@@ -10,12 +10,12 @@ from typing import Any, Callable, Iterable, Iterator, List, Optional, Tuple, Uni
 
 from . import _exit, _lead, _native, _schedulers, _values
 from ._arguments import Path, Seconds, count, endpoint_list, flag, milliseconds, optional_text, text, wrong_type
-from ._arguments import NO_PERMITS, lease_milliseconds, member_list, native_mode, pool_size, taken_permits
+from ._arguments import NO_PERMITS, TOKEN_MAX, lease_milliseconds, member_list, native_mode, pool_size, taken_permits
 from ._call import Call
 from ._connection import Connection
 from ._decorator import F, LockDecorator, decorate, name_from_arguments
 from ._election import Election
-from ._errors import ClientClosed, Error, InvalidArgument
+from ._errors import STALE, ClientClosed, Error, InvalidArgument
 from ._listeners import check_listeners, end_calling_listener
 from ._lock import Lock
 from ._native import lib
@@ -180,6 +180,25 @@ class Client(Closable, ProcessLocal):
         call.start(lib.fl_release_lease_async, text(name, "name"), text(lease_id, "lease_id"))
         yield call
         call.check()
+
+    @blocking
+    def force_release(self, name: str, token: int, reason: str) -> Steps[bool]:
+        """Takes a strict lock from its holder, whose token describe() shows. Returns False if that token neither holds
+        nor blocks the name. Needs the right `force`.
+
+        The former holder may still be writing, and only a fence stops it. It is notified with `reason`, unless it has
+        a lease. The request is sent once, so after Unavailable the lock may or may not be released."""
+        call = Call(self._connect().handle)
+        try:
+            call.start(lib.fl_force_release_async, text(name, "name"), count(token, "token", 1, TOKEN_MAX), None,
+                       text(reason, "reason"))
+            yield call
+        finally:
+            call.cancel()
+        if call.info.code == STALE:
+            return False
+        call.check()
+        return True
 
     def lead(self, name: str, work: Callable[[Lock, threading.Event], object], *, max_hold: Seconds = 0,
              value: Optional[str] = None) -> None:

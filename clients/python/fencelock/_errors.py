@@ -8,7 +8,7 @@ from ._values import Holder, LostCause
 
 Info = Union[str, _native.ErrorInfo]
 Commit = Literal["not_committed", "unknown", "committed"]  # each outweighs those before it
-CLOSED, CONFLICT, FORKED = -14, -28, -29
+CLOSED, STALE, CONFLICT, FORKED = -14, -19, -28, -29
 
 
 class Error(Exception):

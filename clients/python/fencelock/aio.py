@@ -52,6 +52,10 @@ class Client(AsyncClosable, _client.Client):
         """Ends a lease by its ID, as fencelock.Client.release_lease() does."""
         await run_async(steps_of(_client.Client.release_lease)(self, name, lease_id))
 
+    async def force_release(self, name: str, token: int, reason: str) -> bool:  # type: ignore[override]
+        """Takes a lock from the holder with this token, as fencelock.Client.force_release() does."""
+        return await run_async(steps_of(_client.Client.force_release)(self, name, token, reason))
+
     async def describe(self, name: str, *, waiters: int = 100,  # type: ignore[override]
                        fast: bool = False) -> Description:
         """All holders of a name, and at most `waiters` waiters."""

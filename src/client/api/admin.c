@@ -422,6 +422,19 @@ int fl_end_session(struct fl_client *client, const char *session_id, const char 
     return order_session(client, true, &request.base, error);
 }
 
+static struct fl_query *force_release_query(const char *name, uint64_t token, const char *by,
+                                            const char *reason, fl_query_convert *convert)
+{
+    Fencelock__V1__ForceReleaseRequest request = FENCELOCK__V1__FORCE_RELEASE_REQUEST__INIT;
+    struct fl_client_call call = {.request = &request.base, .is_sent_once = true};
+
+    request.name = (char *)name;
+    request.token = token;
+    request.by = (char *)by;
+    request.reason = (char *)reason;
+    return fl_query__new(sizeof(struct fl_query), call, convert);
+}
+
 int fl_force_release(struct fl_client *client, const char *name, uint64_t token, const char *by,
                      const char *reason, struct fl_error_info *error)
 {
@@ -434,22 +447,26 @@ int fl_force_release_hold(struct fl_client *client, const char *name, uint64_t t
                           const char *by, const char *reason, bool *ret_was_lease,
                           struct fl_error_info *error)
 {
-    Fencelock__V1__ForceReleaseRequest request = FENCELOCK__V1__FORCE_RELEASE_REQUEST__INIT;
     Fencelock__V1__ForceReleaseResponse *response;
     int r;
 
     if (ret_was_lease == NULL)
         return fl_error_set_null(error, "ret_was_lease");
-    request.name = (char *)name;
-    request.token = token;
-    request.by = (char *)by;
-    request.reason = (char *)reason;
-    r = fl_query__run(client,
-                      (struct fl_client_call){.request = &request.base, .is_sent_once = true},
-                      as_it_is, &response, error);
+    r = fl_query__await(client, force_release_query(name, token, by, reason, as_it_is), &response,
+                        error);
     *ret_was_lease = response != NULL && response->was_lease;
     fl_unpacked_free(response);
     return r;
+}
+
+int fl_force_release_async(struct fl_client *client, const char *name, uint64_t token,
+                           const char *by, const char *reason, fl_done_callback done, void *ctx,
+                           struct fl_error_info *error)
+{
+    if (by == NULL && client != NULL)
+        by = client->service.wire.name;
+    return fl_query__start(client, force_release_query(name, token, by, reason, NULL), done, ctx,
+                           error);
 }
 
 int fl_release_by_token(struct fl_client *client, const char *session_id, const char *name,

@@ -52,6 +52,8 @@ type Client interface {
 	Describe(context.Context, wire.DescribeRequest) (*wire.DescribeResponse, error)
 	List(context.Context, wire.ListRequest) ([]wire.ListItem, error)
 	ReleaseLease(context.Context, wire.ReleaseLease) error
+	// ForceRelease fills in By with the client's name.
+	ForceRelease(context.Context, wire.ForceRelease) error
 	History(context.Context, wire.HistoryRequest) (*wire.HistoryResponse, error)
 	// Watch calls handle on the caller's goroutine.
 	Watch(ctx context.Context, request wire.WatchRequest, handle func(*wire.Event) error) error

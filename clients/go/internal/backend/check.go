@@ -50,6 +50,14 @@ func CheckLease(length time.Duration) error {
 	return nil
 }
 
+// CheckForceRelease refuses text that would not reach the server as it is.
+func CheckForceRelease(r wire.ForceRelease) error {
+	if !utf8.ValidString(r.Reason) || strings.Contains(r.Reason, "\x00") {
+		return invalid("reason", "is not valid UTF-8, or contains a zero byte")
+	}
+	return checkParts([]wire.Part{{Name: r.Name, Mode: wire.Exclusive}})
+}
+
 func checkParts(parts []wire.Part) error {
 	if len(parts) == 0 || len(parts) > 64 {
 		return invalid("names", "must list 1 to 64 locks")

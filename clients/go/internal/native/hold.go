@@ -112,6 +112,13 @@ func (c *client) ReleaseLease(ctx context.Context, r wire.ReleaseLease) error {
 	return err
 }
 
+func (c *client) ForceRelease(ctx context.Context, r wire.ForceRelease) error {
+	_, err := c.newCall(nil).run(ctx, func(key unsafe.Pointer, m *memory, info *errorInfo) C.int {
+		return C.fl_force_release_async(c.handle, m.text(r.Name), C.uint64_t(r.Token), nil, m.text(r.Reason), onDone, key, info)
+	})
+	return err
+}
+
 func (h *hold) adopt(handle *C.struct_fl_lock) {
 	h.handle = handle
 	runtime.SetFinalizer(h, func(h *hold) { C.fl_lock_free(h.handle) })

@@ -20,6 +20,9 @@ import (
 // GetPlacement is the one method that expects no cluster, and takes the answer of any.
 const GetPlacement = "GetPlacement"
 
+// ForceRelease is the one method of AdminService. All others belong to LockService.
+const ForceRelease = "ForceRelease"
+
 const (
 	messageSizeMax    = 4 << 20
 	statusUnavailable = "14"
@@ -27,7 +30,7 @@ const (
 
 var errForeign = fault.New(fault.Protocol, "", "the response is not from Fencelock: check the port")
 
-// Call calls a method of LockService that has one response.
+// Call calls a method that has one response.
 func Call[T any](ctx context.Context, l *Link, method string, request any) (response *T, err error) {
 	err = Stream(ctx, l, method, request, func(message *T) error {
 		response = message
@@ -47,7 +50,7 @@ func Stream[T any](ctx context.Context, l *Link, method string, request any, rec
 		l.acquires.Add(1)
 		defer l.acquires.Add(-1)
 	}
-	if queuesOnce(request) {
+	if isSentOnce(request) {
 		l.unrepeatable.Add(1)
 		defer l.unrepeatable.Add(-1)
 	}
@@ -103,7 +106,7 @@ func (l *Link) exchange(ctx context.Context, method string, request any, receive
 	if !isStream {
 		body = bytes.NewReader(frame(nil, request))
 	}
-	response, err := l.post(ctx, "/fencelock.v1.LockService/"+method, l.header(method), body)
+	response, err := l.post(ctx, pathOf(method), l.header(method), body)
 	if err != nil {
 		return l.broken(err)
 	}
@@ -122,6 +125,13 @@ func (l *Link) exchange(ctx context.Context, method string, request any, receive
 			return err
 		}
 	}
+}
+
+func pathOf(method string) string {
+	if method == ForceRelease {
+		return "/fencelock.v1.AdminService/" + method
+	}
+	return "/fencelock.v1.LockService/" + method
 }
 
 func (l *Link) broken(err error) error {

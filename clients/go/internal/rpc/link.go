@@ -53,7 +53,7 @@ type Link struct {
 	connections       atomic.Int32
 	calls, reads      atomic.Int32
 	acquires          atomic.Int32 // those of the calls that may wait in a queue
-	unrepeatable      atomic.Int32 // those that may join a queue only once
+	unrepeatable      atomic.Int32 // those that are sent only once
 	roundTrip         atomic.Int64 // of the last probe, as a time.Duration
 	isLeft, isProbing atomic.Bool
 	isSilent          atomic.Bool // its probe is overdue
@@ -170,15 +170,16 @@ func mayWait(request any) bool {
 	return isAcquire && acquire.Wait != 0
 }
 
-func queuesOnce(request any) bool {
-	return mayWait(request) && request.(*wire.AcquireRequest).NewestOnly
+func isSentOnce(request any) bool {
+	_, isForced := request.(wire.ForceRelease)
+	return isForced || mayWait(request) && request.(*wire.AcquireRequest).NewestOnly
 }
 
 // patienceFor is short only with one endpoint. Among several, a server that only hangs would still run the first attempt,
 // perhaps after another server has finished the second.
 func (l *Link) patienceFor(request any) time.Duration {
 	_, isSession := request.(*Outbox) // it has its own rules for silence
-	if isSession || queuesOnce(request) || len(l.channel.cluster.Endpoints()) > 1 {
+	if isSession || isSentOnce(request) || len(l.channel.cluster.Endpoints()) > 1 {
 		return patienceMax
 	}
 	return clock.Min(clock.Max(patienceRoundTrips*time.Duration(l.roundTrip.Load()), patienceMin), patienceMax)

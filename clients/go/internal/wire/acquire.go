@@ -134,6 +134,14 @@ type Extended struct {
 	Locks []Part        `pb:"3"`
 }
 
+// ForceRelease takes a lock from its holder.
+type ForceRelease struct {
+	Name   string `pb:"1"`
+	Token  uint64 `pb:"2"`
+	By     string `pb:"3"`
+	Reason string `pb:"4"`
+}
+
 // ReleaseLease also ends a lease that still waits.
 type ReleaseLease struct {
 	LeaseID string `pb:"1"`

@@ -55,6 +55,7 @@ public final class Client implements AutoCloseable {
     /** A wait without a limit. */
     public static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
     private static final int LEASE_ID_SIZE = 40;
+    private static final int STALE = -19;
     private static final Map<Long, Client> clients = new ConcurrentHashMap<>();
     private static final OnState STATE = onDaemonThread((number, state, error) ->
         Optional.ofNullable(clients.get(number)).ifPresent(client -> client.changed(ClientState.values()[state], error)));
@@ -255,6 +256,25 @@ public final class Client implements AutoCloseable {
     public void releaseLease(String name, String leaseId) {
         start(new Call(), (client, n, error) ->
             C.fl_release_lease_async(client, text(name, "name"), text(leaseId, "leaseId"), Call.DONE, n, error)).result();
+    }
+
+    /**
+     * Takes a strict lock from its holder, whose token {@link #describe} shows. Needs the right {@code force}. The former holder may
+     * still be writing, and only a fence stops it. It is notified with the reason, unless it has a lease.
+     *
+     * @return false if the token neither holds nor blocks the name
+     * @throws Unavailable the lock may or may not be released, because the request is sent only once
+     */
+    public boolean forceRelease(String name, long token, String reason) {
+        if (token < 1)
+            throw new InvalidArgument("token", "token must be at least 1, not " + token);
+        RuntimeException failure = start(new Call(), (client, n, error) ->
+            C.fl_force_release_async(client, text(name, "name"), token, null, text(reason, "reason"), Call.DONE, n, error)).failure();
+        if (failure instanceof FencelockException refusal && refusal.code() == STALE)
+            return false;
+        if (failure != null)
+            throw failure;
+        return true;
     }
 
     /** Who held a name, and why each hold ended: the latest 100 holds. */
