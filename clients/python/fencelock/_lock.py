@@ -131,6 +131,15 @@ class Lock(ProcessLocal):
         refuse_template(self.name, function)
         return decorate(function, self._for_call)
 
+    def __repr__(self) -> str:
+        """Omits the lease ID, with which any reader of a log could release the lease."""
+        user = self._user or self._users.own()
+        if user is None or (hold := user.hold) is None:
+            return f"<Lock {self.name!r}>"
+        if token := lib.fl_lock_token(hold.result):
+            return f"<Lock {self.name!r}, token {token}>"
+        return f"<Lock {self.name!r}, fast token {lib.fl_lock_fast_token(hold.result).value}>"
+
     @property
     def token(self) -> int:
         """The fencing token, which is higher than every earlier token for this name. Pass it with every write, so

@@ -247,6 +247,12 @@ public final class Lock implements AutoCloseable {
         return startRelease(false).finishAsync(this::finishRelease);
     }
 
+    /** The name and the token. It omits the lease ID, with which any reader of a log could release the lease. */
+    @Override
+    public String toString() {
+        return "Lock(" + name() + (token != 0 ? ", token " + token : ", fast token " + fastToken) + ")";
+    }
+
     Duration ttl() {
         return request.client.ttl;
     }
