@@ -152,8 +152,11 @@ class SessionClaims:
     def _send_due(self, connection: Any, transaction: Any) -> None:
         due = [entry for entry in self._entries if not entry.claimed_in]
         for entry in sorted(due, key=lambda each: each.fence.claims):
-            entry.fence.connection = connection
-            run_blocking(partial(entry.fence.join, entry.store), connection.exec_driver_sql)
+            of_block, entry.fence.connection = entry.fence.connection, connection
+            try:
+                run_blocking(partial(entry.fence.join, entry.store), connection.exec_driver_sql)
+            finally:
+                entry.fence.connection = of_block  # or the connection would survive the collection of its session
             entry.claimed_in = id(transaction)
 
     def _forget_released(self) -> None:
