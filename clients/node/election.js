@@ -34,7 +34,7 @@ class Election {
     const { onElected, onDeposed, onLoss, onError, maxHold = 0, value } =
       check.options(options, "an election", OPTIONS);
     const { client, awaited } = session;
-    let lastCode = 0, work = Promise.resolve();
+    let lastCode = 0, work = Promise.resolve(), hasRepeated = false;
     this.name = check.text(name, "name");
     this.#number = listen({
       elected: (token) => {
@@ -43,6 +43,8 @@ class Election {
         work = notifyAndWait((end) => {
           // An earlier listener may close or resign first, or block until the leadership is lost.
           if (session.closing || token <= this.#resignedToken || !this.isLeader()) return undefined;
+          if (hasRepeated) work.then(() => token > this.#resignedToken && this.#warnIfIdle());
+          hasRepeated = false;
           const result = onElected?.(token);
           // A later close can come from a timer or a signal handler of this listener, so it must wait.
           if (session.closing) end();
@@ -55,14 +57,21 @@ class Election {
         // An onElected that still awaits may start the work after onLoss has run. After close(), a repetition could
         // stop the work of another election.
         const mayStartLate = this.#running.has(work);
+        const repeat = async () => {
+          hasRepeated = Boolean(onLoss);
+          try {
+            await onLoss?.(loss);
+          } catch (error) { // a listener that expects one call may use what the work has cleaned up
+            warn(`onLoss of ${name} failed when it ran again, after the end of onElected: ${error}`);
+          }
+        };
         if (loss.cause === "client_closed") {
-          const tellLoss = () => awaited.notify(onLoss, loss);
-          this.#closeAfter([mayStartLate ? work.then(tellLoss) : work, awaited.notify(onDeposed, text), tellLoss()]);
+          const ended = mayStartLate ? work.then(() => awaited.notify(repeat)) : work;
+          this.#closeAfter([ended, awaited.notify(onDeposed, text), awaited.notify(onLoss, loss)]);
         } else {
-          const tellLoss = () => notifyAndWait(() => onLoss?.(loss));
           this.#delayNextTerm("onDeposed", notifyAndWait(() => onDeposed?.(text)));
-          this.#delayNextTerm("onLoss", tellLoss());
-          if (mayStartLate) this.#delayNextTerm("onLoss", work.then(() => (this.#closing ? undefined : tellLoss())));
+          this.#delayNextTerm("onLoss", notifyAndWait(() => onLoss?.(loss)));
+          if (mayStartLate) this.#delayNextTerm("onLoss", work.then(() => (this.#closing ? undefined : repeat())));
           this.#watchListeners();
         }
       },
@@ -125,6 +134,13 @@ class Election {
       this.#running.delete(call);
       lib.fl_election_end_work(this.#handle);
     });
+  }
+
+  /** The last onElected outlasted its leadership, so it was probably the work. This one has ended. */
+  #warnIfIdle() {
+    if (this.isLeader() && !this.#session.closing)
+      warn(`this process leads ${this.name}, but onElected has ended. If it does no work now, reset your stop signal at the ` +
+        "start of onElected: onLoss ran again after the previous onElected");
   }
 
   /** At the end of a leadership. */

@@ -168,6 +168,7 @@ class _Candidate(Call):
                           if listener is not None}
         self._closers: List[object] = []  # the first one closes
         self._logged_code = self._resigned_token = 0
+        self._has_repeated = False
         self._scheduler = _schedulers.current()
         self._latest = _Leadership(name, self.target, self._listeners, self._scheduler)
 
@@ -235,7 +236,12 @@ class _Candidate(Call):
     async def _start_task(self, work: Coroutine[Any, Any, object], token: int) -> None:
         """This may have waited for a busy loop."""
         if self._is_wanted(token):
+            follows_repetition, self._has_repeated = self._has_repeated, False
             await work
+            if follows_repetition and self._is_wanted(token):  # the last on_elected was probably the work
+                self._listeners.warn("this process leads %s, but on_elected has ended. If it does no work now, reset "
+                                     "your stop signal at the start of on_elected: on_loss ran again after the "
+                                     "previous on_elected", self._name)
         else:
             work.close()
 
@@ -302,6 +308,7 @@ class _Candidate(Call):
             """on_elected may have started the work after on_loss has run."""
             if term.is_closing or not self._closers:  # after close(), it could stop the work of another election
                 term.unfinished.add("repetition")
+                self._has_repeated = True
                 term.call(lambda: self._run(term, "repetition", self._stoppers["on_loss"], cause))
 
         term, cause = self._latest, lost_cause(number)
