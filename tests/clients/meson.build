@@ -42,7 +42,7 @@ interpreters = {
     'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
     'asyncio': [['/usr/bin/python3', files('python/interpreter.py'), 'asyncio'], python_environment, [python_installed]],
     'go': [[go_installed.full_path() / 'interpreter'], rig_environment, [go_installed]],
-    'c': [[c_interpreter.full_path()], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [c_interpreter]],
+    'c': [[c_interpreter.full_path()], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1', 'NO_LEAD': '1'}, [c_interpreter]],
     'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment, [node_installed]],
     'java': [java_interpreter, rig_environment, [java_tests]],
 }

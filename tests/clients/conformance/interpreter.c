@@ -302,6 +302,21 @@ static int do_release_lease(struct command *c)
                                   &error);
 }
 
+static void on_forced(void *ctx, int code, void *result, const struct fl_error_info *e)
+{
+    (void)result;
+    if (code == FL_E_STALE || !failed(ctx, code, e))
+        say(ctx, "ok\treleased=%d", code == 0);
+}
+
+static int do_force_release(struct command *c)
+{
+    const char *token = or_empty(text(c, "token"));
+
+    return fl_force_release_async(c->of->client, text(c, "name"), strtoull(token, NULL, 10), NULL,
+                                  text(c, "reason"), on_forced, c, &error);
+}
+
 static int do_lease_id(struct command *c)
 {
     char id[FL_LEASE_ID_SIZE];
@@ -598,6 +613,7 @@ static const struct {
     {"lose", do_node_command},
     {"extend", do_extend},
     {"release_lease", do_release_lease},
+    {"force_release", do_force_release},
     {"lease_id", do_lease_id},
 };
 

@@ -9,7 +9,9 @@ import signal
 import time
 
 import closing
+import forcing
 import kinds
+import leaders
 import routine
 import stalls
 from clients.conformance.runner import MINUTE, main
@@ -659,4 +661,6 @@ def a_throw_away_node_makes_locks_busy_and_lost(s):
     s.acquire(s.client(**plain, timeout=300)).fails("Unavailable")
 
 
-main(stalls.SCENARIOS + routine.SCENARIOS + SCENARIOS + closing.SCENARIOS + kinds.SCENARIOS)
+OF_LEAD = [] if os.environ.get("NO_LEAD") else leaders.SCENARIOS
+main(stalls.SCENARIOS + routine.SCENARIOS + OF_LEAD + SCENARIOS + closing.SCENARIOS + kinds.SCENARIOS
+     + forcing.SCENARIOS)

@@ -256,6 +256,25 @@ func (c *command) observe(client *fencelock.Client) (fields, error) {
 	})
 }
 
+func (c *command) lead(client *fencelock.Client) (fields, error) {
+	ends := make(chan string)
+	c.object = ends
+	return nil, client.Lead(c.ctx, c.text["name"], func(ctx context.Context, lock *fencelock.Lock) error {
+		c.say("began", fields{"token": lock.Token(), "is_go": true})
+		var how string
+		select {
+		case how = <-ends:
+		case <-ctx.Done():
+			c.say("stopping", nil)
+			how = <-ends
+		}
+		if how == "check" {
+			return lock.Check(time.Hour)
+		}
+		return choose(how == "fail", errors.New("a bug"), nil)
+	}, fencelock.MaxHold(c.time("max_hold")), fencelock.Value(c.text["value"]))
+}
+
 func (c *command) elect(client *fencelock.Client) (_ fields, err error) {
 	options := fencelock.ElectionOptions{
 		MaxHold:   c.time("max_hold"),
@@ -302,6 +321,12 @@ func (c *command) run() (fields, error) {
 		return nil, c.of.object.(*fencelock.Lock).Extend(c.ctx, c.time("lease"))
 	case "release_lease":
 		return nil, c.of.object.(*fencelock.Client).ReleaseLease(c.ctx, c.text["name"], c.text["lease_id"])
+	case "force_release":
+		token, _ := strconv.ParseInt(c.text["token"], 10, 64)
+		released, err := c.of.object.(*fencelock.Client).ForceRelease(c.ctx, c.text["name"], uint64(token), c.text["reason"])
+		return fields{"released": released}, err
+	case "finish":
+		c.of.object.(chan string) <- c.text["how"]
 	case "lease_id":
 		return fields{"lease_id": fencelock.NewLeaseID()}, nil
 	case "drop":
@@ -332,7 +357,7 @@ func (c *command) run() (fields, error) {
 		return nil, verbs[c.verb](c.text["name"])
 	default:
 		verbs := map[string]func(*fencelock.Client) (fields, error){"acquire": c.acquire, "describe": c.describe,
-			"names": c.names, "history": c.history, "watch": c.watch, "observe": c.observe, "elect": c.elect}
+			"names": c.names, "history": c.history, "watch": c.watch, "observe": c.observe, "elect": c.elect, "lead": c.lead}
 		return verbs[c.verb](c.of.object.(*fencelock.Client))
 	}
 	return nil, nil

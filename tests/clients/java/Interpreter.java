@@ -16,6 +16,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
@@ -23,9 +24,10 @@ import java.util.stream.Stream;
 public class Interpreter extends Thread {
     static final PrintStream out = new PrintStream(System.out, true, UTF_8);
     static final Map<String, Object> objects = new ConcurrentHashMap<>();
-    static final Map<String, Thread> commands = new ConcurrentHashMap<>();
+    static final Map<String, Interpreter> commands = new ConcurrentHashMap<>();
     final String id, verb;
     final Map<String, String> arguments = new HashMap<>();
+    final LinkedBlockingQueue<String> endsOfWork = new LinkedBlockingQueue<>();
     Object[] answer = {};
 
     Interpreter(String line) {
@@ -64,6 +66,8 @@ public class Interpreter extends Thread {
             case "acquire" -> acquire(name);
             case "extend" -> of(Lock.class).extend(time("lease").orElseThrow());
             case "release_lease" -> of(Client.class).releaseLease(name, text("lease_id").orElse(""));
+            case "force_release" -> answer("released",
+                of(Client.class).forceRelease(name, Long.parseLong(arguments.get("token")), arguments.get("reason")));
             case "lease_id" -> answer("lease_id", Client.newLeaseId());
             case "cancel" -> commands.get(arguments.get("of")).interrupt();
             case "check" -> {
@@ -80,6 +84,9 @@ public class Interpreter extends Thread {
             case "history" -> history(of(Client.class), name);
             case "watch" -> follow("event", flag("prefix") ? of(Client.class).watchPrefix(name) : of(Client.class).watch(name));
             case "observe" -> follow("leader", of(Client.class).observe(name));
+            case "lead" -> of(Client.class).lead(name,
+                new LockOptions().maxHold(time("max_hold").orElse(Duration.ZERO)).value(arguments.get("value")), this::work);
+            case "finish" -> commands.get(arguments.get("of")).endsOfWork.add(arguments.get("how"));
             case "elect" -> elect(name);
             case "leads" -> answer("leads", of(Election.class).isLeader(need), "token", of(Election.class).token());
             case "resign" -> of(Election.class).resign();
@@ -185,6 +192,22 @@ public class Interpreter extends Thread {
             while (true)
                 sayRecord(word, watch.take());
         }
+    }
+
+    void work(Lock lock) throws Exception {
+        say("began", "token", lock.token());
+        String how = null;
+        while (how == null) {
+            try {
+                how = endsOfWork.take();
+            } catch (InterruptedException e) {
+                say("stopping");
+            }
+        }
+        if (how.equals("fail"))
+            throw new Exception("a bug");
+        if (how.equals("check"))
+            lock.check(Duration.ofHours(1));
     }
 
     void elect(String name) {

@@ -88,6 +88,7 @@ const verbs = {
   },
   extend: (lock, { lease }) => lock.extend(lease),
   release_lease: (client, { name, leaseId }) => client.releaseLease(name, leaseId),
+  force_release: async (client, { name, token, reason }) => ({ released: await client.forceRelease(name, Number(token), reason) }),
   lease_id: () => ({ leaseId: newLeaseId() }),
   cancel: (_object, _options, _id, of) => controllers.get(of).abort(),
   check(lock, { need }) {
@@ -116,6 +117,16 @@ const verbs = {
   watch: (client, { name, prefix }, id) =>
     sayEach(id, "event", client.watch(name, { prefix: prefix === "1", signal: signalOf(id) })),
   observe: (client, { name }, id) => sayEach(id, "leader", client.observe(name, { signal: signalOf(id) })),
+  lead: (client, { name, ...options }, id) => client.lead(name, { ...options, signal: signalOf(id) }, async (lock) => {
+    const tell = () => say(id, "stopping");
+    say(id, "began", { token: lock.token });
+    lock.signal.addEventListener("abort", tell);
+    const how = await new Promise((finish) => { objects.set(id, finish); });
+    lock.signal.removeEventListener("abort", tell);
+    if (how === "fail") throw new Error("a bug");
+    if (how === "check") lock.check(3600000);
+  }),
+  finish: (finish, { how }) => finish(how),
   elect(client, { name, listen, slow, ...options }, id) {
     objects.set(id, client.election(name, {
       ...options, onElected: (token) => say(id, "elected", { token }), onLoss: ({ cause }) => say(id, "deposed", { cause }),

@@ -6,8 +6,10 @@ from cluster.torture.life_cycle.programs import ELECTIONS, FAST, LONG
 from cluster.torture.life_cycle.story import NEVER
 
 FORCED = "taken by an operator"
+GO = ("go", "go_pure")
 ERRORS = {"lock": {"Own", "LockLost", "LockTimeout", "Closed", "Cancelled"}, "elect": {"Closed"},
-          "resign": {"LockLost", "Closed"}, "leave": set(), "close": set()}
+          "resign": {"LockLost", "Closed"}, "leave": set(), "close": set(), "force": {"Closed"},
+          "lead": {"Own", "Cancelled"}}
 
 
 class Judge:
@@ -17,7 +19,7 @@ class Judge:
     def faults(self):
         """Pairs of a broken rule and the span that shows it."""
         rules = (self.progress, self.results, self.blocks, self.notices, self.starts, self.one_at_a_time,
-                 self.two_holders, self.early_releases)
+                 self.two_holders, self.early_releases, self.terms, self.ends_of_lead, self.forces)
         return [fault for rule in rules for fault in rule()]
 
     def progress(self):
@@ -27,10 +29,12 @@ class Judge:
     def results(self):
         for call in self.find(*ERRORS):
             allowed = {"", "ok"} | ERRORS[call.what]
-            if call.what in ("lock", "resign") and (self.program.is_fragile or call.lease not in ("", "0")):
+            if call.what in ("lock", "resign", "force") and (self.program.is_fragile or call.lease not in ("", "0")):
                 allowed.add("Unavailable")
             if self.package == "asyncio" and call.inside:  # a loss or a cancellation ends the task of a block
                 allowed.add("Cancelled")
+            if self.package in GO and call.what == "lead":  # at a close or a cancellation, Lead returns its last error
+                allowed |= {"Closed", "LockLost", "Unavailable"}
             if call.result not in allowed:
                 yield f"{call.what} fails with {call.result}", call
             elif call.result == "Cancelled" and call.what == "lock" and not self.may_be_cancelled(call):
@@ -92,6 +96,36 @@ class Judge:
                           or self.package == "java" and self.is_closed_by_listener(work.of))
             if ended < work.end and not is_excused:
                 yield "a leadership is passed on while its work runs", work
+
+    def terms(self):
+        terms = self.find("term")
+        for earlier, later in zip(terms, terms[1:]):
+            if later.begin < earlier.end or int(later.token) <= int(earlier.token):
+                yield "two terms of lead share a time or a token", later
+        for term in terms:
+            [call] = self.find("lead")
+            if int(term.stops or 0) > 1:
+                yield "lead tells its work twice to stop", term
+            if call.end < term.end:
+                yield "lead ends before its work", term
+            if self.passed_on(term) < term.end and call.max_hold == "0" and not self.program.is_fragile:
+                yield "lead releases its lock while the work runs", term
+
+    def ends_of_lead(self):
+        for call in self.find("lead"):
+            is_closed = any(close.begin < call.end for close in self.find("close"))
+            has_finished = self.package in GO and call.result == "ok" and self.find("term", stops="0")
+            if not (call.is_open or is_closed or has_finished or call.cancel != "-1" or call.result == "Own"):
+                yield "lead gives up without a reason", call
+
+    def forces(self):
+        for call in self.find("force", result="ok"):
+            was_forced = self.find("grant", token=call.token, cause=FORCED)
+            if call.released == "1" and (not was_forced or len(self.find("force", token=call.token, released="1")) > 1):
+                yield "force_release claims a release that it did not cause", call
+            was_kept = not was_forced and self.find("block", "hold", token=call.token, is_valid_at_end="1")
+            if call.released == "0" and was_kept:
+                yield "force_release misses a lock that is held", call
 
     def passed_on(self, run):
         """When the cluster had certainly ended the hold. A force release does not wait for the holder."""

@@ -25,6 +25,13 @@ TERMS = {
     "on_elected2": (10, 14, {"of": "e", "token": "2", "is_valid": "1", "is_on_loop": "1"}),
     "work2": (11, 13, {"of": "e", "token": "2"}),
 }
+LEAD = {
+    "lead": (0, 9, {"max_hold": "0", "cancel": "50", "result": "ok"}),
+    "term1": (1, 3, {"token": "1", "stops": "1"}),
+    "grant": (4, 8, {"name": programs.LED, "token": "2"}),
+    "term2": (5, 7, {"token": "2", "stops": "1"}),
+}
+FORCE = BLOCK | {"force": (2, 3, {"token": "1", "released": "1", "result": "ok"})}
 FORGERIES = {
     "lock fails with InvalidArgument": (BLOCK, {"lock": {"result": "InvalidArgument"}}),
     "a cancellation that nobody asked for leaves a block": (BLOCK, {"lock": {"result": "Cancelled"}}),
@@ -42,6 +49,14 @@ FORGERIES = {
     "on_deposed runs more often than the election has led":
         (TERMS | {f"on_deposed{i}": (16, 17, {"of": "e"}) for i in (2, 3)}, {}),
     "a leadership is passed on while its work runs": (TERMS, {"grant2": {"end": 12}}),
+    "two terms of lead share a time or a token": (LEAD, {"term1": {"end": 6}}),
+    "lead tells its work twice to stop": (LEAD, {"term1": {"stops": "2"}}),
+    "lead ends before its work": (LEAD, {"lead": {"end": 6}}),
+    "lead releases its lock while the work runs": (LEAD, {"grant": {"end": 6}}),
+    "lead gives up without a reason": (LEAD, {"lead": {"cancel": "-1"}}),
+    "force fails with LockLost": (FORCE, {"force": {"result": "LockLost"}}),
+    "force_release claims a release that it did not cause": (FORCE, {}),
+    "force_release misses a lock that is held": (FORCE, {"force": {"released": "0"}}),
 }
 
 
@@ -58,6 +73,8 @@ class Stories(unittest.TestCase):
     def test_right_stories_break_no_rule(self):
         self.assertEqual(broken_rules(BLOCK | TERMS | {"grant": (2, 7, {"name": "a", "token": "9"})},
                                       {"block": {"token": "9"}}), set())
+        self.assertEqual(broken_rules(LEAD, {}), set())
+        self.assertEqual(broken_rules(FORCE, {"grant": {"cause": FORCED}}), set())
 
     def test_each_forgery_breaks_its_rule(self):
         for rule, (spans, changes) in FORGERIES.items():

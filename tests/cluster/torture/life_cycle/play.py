@@ -6,7 +6,7 @@ import time
 
 import grpc
 
-from cluster.torture.life_cycle.programs import ELECTIONS, FAST, LEASE, step
+from cluster.torture.life_cycle.programs import ELECTIONS, FAST, LEASE, LED, step
 from cluster.torture.life_cycle.story import Story
 
 PATIENCE = 60  # seconds; all steps of a program together take a fraction of it
@@ -16,10 +16,11 @@ LAST = "last"  # once the watch has reported this name, it has reported all earl
 ENDLESS = {
     "notice": "a loss is never reported",
     "work": "nothing stops the leader's work",
+    "term": "nothing stops the work of lead",
     "close": "a close waits for nothing",
     **{what: f"{what} never ends" for what in (
-        "resign", "leave", "elect", "block", "hold", "lock", "on_lost", "on_elected", "on_deposed", "on_loss",
-        "on_error", "on_state", "actor")}}
+        "force", "resign", "leave", "elect", "block", "hold", "lock", "on_lost", "on_elected", "on_deposed", "on_loss",
+        "on_error", "on_state", "actor", "lead")}}
 
 
 class Stuck(Exception):
@@ -41,7 +42,8 @@ class Play:
             if self.program.close_after is None:
                 self.settle()
             else:
-                self.wait(lambda: self.story.find("lock", "elect", "close"), self.endless)  # the player may be paused
+                # The player may be paused.
+                self.wait(lambda: self.story.find("lock", "elect", "lead", "close"), self.endless)
                 time.sleep(self.program.close_after / 1000)
             self.act([step("close")])
             self.await_ends()
@@ -74,13 +76,19 @@ class Play:
             self.wait(lambda name=name: self.has_led(name, since), lambda name=name: (
                 "a leadership is held, but on_elected does not start" if self.open("grant", name=name)
                 else "an election never leads again"))
+        self.wait(lambda: all(call.cancel == "-1" for call in self.open("lead")), lambda: "a cancelled lead never ends")
+        self.wait(lambda: not self.open("lead") or self.has_begun("term", LED, since), lambda: "lead never leads again")
         self.await_releases("a lock stays held after its release")
 
     def has_led(self, name, since):
         find = self.story.find
         if find("close") or find("leave", of=name) or not find("elect", of=name):
             return True
-        return any(grant.end > since and find("on_elected", token=grant.token) for grant in find("grant", name=name))
+        return self.has_begun("on_elected", name, since)
+
+    def has_begun(self, what, name, since):
+        find = self.story.find
+        return any(grant.end > since and find(what, token=grant.token) for grant in find("grant", name=name))
 
     def await_ends(self):
         self.wait(lambda: not self.open(*ENDLESS), self.endless)
@@ -88,8 +96,9 @@ class Play:
     def await_releases(self, fault):
         self.await_watch()
         is_closed = any(not close.is_open for close in self.story.find("close"))
+        leaderships = (*ELECTIONS, LED) if self.open("lead") else ELECTIONS
         for grant in self.open("grant"):
-            if is_closed or grant.name not in ELECTIONS:
+            if is_closed or grant.name not in leaderships:
                 self.wait(lambda grant=grant: not grant.is_open or self.may_stay(grant), lambda: fault)
         deadline = time.monotonic() + PATIENCE
         while self.story.find("lock", fast="1") and self.holds_fast_lock():
@@ -127,7 +136,8 @@ class Play:
 
     def endless(self):
         is_closing = bool(self.story.find("close"))
-        return next(fault for what, fault in ENDLESS.items() if self.open(what) and (what != "work" or is_closing))
+        return next(fault for what, fault in ENDLESS.items()
+                    if self.open(what) and (what not in ("work", "term") or is_closing))
 
     # --- The others ---
 

@@ -7,15 +7,17 @@ A program has one client, and actors that run concurrently. An actor, a block an
     lock     acquires, runs `body`, and releases        close    closes the client
     elect    becomes a candidate                        resign   stops the leader's work, and resigns
     abort    ends the work of a program that is stuck   leave    the same, but closes the election
+    lead     calls lead() in the background             force    releases the innermost lock by force
 """
 import dataclasses
 import random
 
 ELECTIONS = ("e", "f")
+LED = "g"  # by lead()
 LEASE, FAST, OF_LISTENERS = "lease", "fast", "z"
 PLAIN = ("a", "b", "c")
 NAMES = (*PLAIN, LEASE, FAST)  # in the order in which blocks nest
-FEATURES = "close throw slow busy nest cancel max_hold set plain give_up lease fast".split()
+FEATURES = "close throw slow busy nest cancel max_hold set plain give_up lease fast lead force".split()
 # Longer than the stage waits for anything, so neither an expiry nor the limit of a close can hide a fault.
 LONG = 180_000
 SHORT_TTL, SHORT_TIMEOUT, SHORT_LEASE = 1500, 2500, 1000
@@ -89,6 +91,9 @@ class Maker:
         taken, inner = names[first:first + 1 + is_set], names[first + 1 + is_set:]
         body = self.extras(inner)
         body.insert(self.chance.randint(0, len(body)), step("work", ms=self.pick(0, 5, 50, 400, 1500)))
+        if taken != [FAST] and self.uses("force", .4):
+            for _ in range(self.pick(1, 2)):
+                body.insert(self.chance.randint(0, len(body)), step("force"))
         return step(
             "lock", names=taken, wait=self.pick(0, 300, 1500, 1500), fast=taken == [FAST],
             lease=self.pick(SHORT_LEASE, LONG) if taken == [LEASE] else 0,
@@ -113,6 +118,13 @@ class Maker:
             steps += [step("sleep", ms=self.moment()), step(self.pick("resign", "resign", "leave"), name=name)]
         return steps
 
+    def leader(self):
+        """The work of each term lasts for `ms`, or until `cleanup` after it is told to stop."""
+        return [step("sleep", ms=self.moment()), step(
+            "lead", name=LED, ms=self.pick(0, 300, LONG, LONG, LONG), cleanup=self.moment(),
+            throws=self.uses("throw", .5), max_hold=self.pick(250, 900) if self.uses("max_hold", .4) else 0,
+            cancel=self.pick(self.moment(), self.chance.randrange(3000)) if self.uses("cancel", .6) else -1)]
+
     def worker(self):
         names = [name for name in NAMES if name in PLAIN or name in self.features]
         return [each for _ in range(self.pick(1, 2)) for each in (step("sleep", ms=self.moment()), self.lock(names))]
@@ -124,9 +136,11 @@ class Maker:
 
     def program(self):
         actors = [self.candidate(name) for name in ELECTIONS[:self.pick(0, 1, 1, 1, 2)]]
+        actors += [self.leader()] * ("lead" in self.features)
         actors += [self.worker() for _ in range(self.chance.randint(0 if actors else 1, 3))]
-        rivals = [Rival(name, self.moment(), self.moment(), False) for name in NAMES + ELECTIONS if self.often(.3)]
-        rivals += [Rival(name, 0, 500, True) for name in ELECTIONS if self.often(.2)]
+        led = (*ELECTIONS, LED)
+        rivals = [Rival(name, self.moment(), self.moment(), False) for name in NAMES + led if self.often(.3)]
+        rivals += [Rival(name, 0, 500, True) for name in led if self.often(.2)]
         forced = [self.moment() if self.often(.6) else None for _ in range(self.pick(0, 1, 3, 6))]
         close_after = self.pick(self.moment(), self.chance.randrange(3000), self.chance.randrange(3000), None, None)
         return Program(self.seed, self.client(), actors, rivals, forced, close_after)

@@ -1,8 +1,9 @@
 """What happened in one program, as spans of time on the machine's monotonic clock.
 
     source   `what`
-    player   an actor, and its calls: actor, lock, elect, resign, leave, close
-             code under a lock: block, hold, work (of a leader); notice: a holder waits for its loss listener
+    player   an actor, and its calls: actor, lock, force, lead, elect, resign, leave, close
+             code under a lock: block, hold, work (of an election), term (of lead)
+             notice: a holder waits for its loss listener
              listeners: on_lost, on_elected, on_deposed, on_loss, on_error, on_state
              void: an event loop has seen that the leadership with this token is lost
     watch    grant, until the end of that hold. The watch learns of both late, and never early

@@ -148,6 +148,9 @@ public class Player {
                 case "abort" -> isAborted = true;
                 case "close" -> span("close", Map.of("inside", String.join(",", inside)), (key, last) -> client.close());
                 case "resign", "leave" -> giveUp(step);
+                case "force" -> span("force", Map.of("token", lock.token()),
+                    (key, last) -> last.put("released", client.forceRelease(lock.name(), lock.token(), "a test")));
+                case "lead" -> startLead(step);
                 case "elect" -> elect(step);
                 case "lock" -> lock(step, inside);
                 default -> throw new AssertionError("unknown step " + step);
@@ -250,6 +253,38 @@ public class Player {
                 if (step.is("listens") && !isValid)
                     span("notice", Map.of("of", of), (notice, none) -> pauseWhile(20, () -> !isNotified.get() && !isAborted));
             }
+        });
+    }
+
+    void startLead(Step step) {
+        var begun = new CompletableFuture<Void>();
+        var caller = new Thread(new FutureTask<>(() -> { // the span has the error
+            span("lead", Map.of("cancel", step.get("cancel"), "max_hold", step.get("max_hold")), (key, last) -> {
+                begun.complete(null);
+                client.lead(prefix + "/" + step.text("name"), new LockOptions().maxHold(step.time("max_hold")), lock -> term(step, lock));
+            });
+            return null;
+        }));
+        caller.start();
+        if (step.number("cancel") >= 0)
+            timers.schedule(caller::interrupt, step.number("cancel"), MILLISECONDS);
+        begun.join();
+    }
+
+    void term(Step step, Lock lock) throws InterruptedException {
+        span("term", Map.of("token", lock.token()), (key, last) -> {
+            int stops = 0;
+            for (double until = seconds() + step.number("ms") / 1e3; seconds() < until && !isAborted;) {
+                try {
+                    Thread.sleep(20);
+                } catch (InterruptedException e) {
+                    stops++;
+                    until = seconds() + step.number("cleanup") / 1e3;
+                }
+            }
+            last.put("stops", stops);
+            if (step.is("throws"))
+                throw new Own();
         });
     }
 

@@ -25,7 +25,7 @@ type step struct {
 	Ms, Wait, Lease, Cancel, Cleanup, Poll time.Duration
 	MaxHold                                time.Duration `json:"max_hold"`
 	Form                                   int
-	Fast, Swallows, Listens                bool
+	Fast, Swallows, Listens, Throws        bool
 	IsBlock                                bool `json:"is_block"`
 	Body                                   []step
 	OnLost                                 []step `json:"on_lost"`
@@ -146,6 +146,10 @@ func (p *play) run(ctx context.Context, steps []step, inside []string, lock *fen
 			p.close(inside)
 		case "resign", "leave":
 			err = p.giveUp(s)
+		case "force":
+			err = p.force(lock)
+		case "lead":
+			p.startLead(s)
 		case "elect":
 			err = p.elect(s)
 		case "lock":
@@ -269,6 +273,46 @@ func (p *play) underLock(ctx context.Context, s step, inside []string, lock *fen
 			})
 		}
 		return err
+	})
+}
+
+func (p *play) force(lock *fencelock.Lock) error {
+	return p.span("force", fields{"token": lock.Token()}, func(_ string, last fields) (err error) {
+		last["released"], err = p.client.ForceRelease(context.Background(), lock.Name(), lock.Token(), "a test")
+		return err
+	})
+}
+
+func (p *play) startLead(s step) {
+	begun := make(chan struct{})
+	go func() {
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		if s.Cancel >= 0 {
+			time.AfterFunc(s.Cancel*ms, cancel)
+		}
+		_ = p.span("lead", fields{"cancel": int(s.Cancel), "max_hold": int(s.MaxHold)}, func(string, fields) error {
+			close(begun)
+			work := func(ctx context.Context, lock *fencelock.Lock) error { return p.term(ctx, s, lock) }
+			return p.client.Lead(ctx, p.prefix+"/"+s.Name, work, fencelock.MaxHold(s.MaxHold*ms))
+		})
+	}()
+	<-begun
+}
+
+func (p *play) term(ctx context.Context, s step, lock *fencelock.Lock) error {
+	return p.span("term", fields{"token": lock.Token()}, func(_ string, last fields) error {
+		select {
+		case <-ctx.Done():
+			last["stops"] = 1
+			time.Sleep(s.Cleanup * ms)
+		case <-time.After(s.Ms * ms):
+			last["stops"] = 0
+		}
+		if s.Throws {
+			return errOwn
+		}
+		return nil
 	})
 }
 

@@ -159,11 +159,37 @@ class Play {
     });
   }
 
+  force(_step, _inside, { name, token }) {
+    return this.span("force", { token }, async (_, last) => {
+      last.released = await this.client.forceRelease(name, token, "a test");
+    });
+  }
+
+  lead(step) {
+    const { name, cancel, max_hold: maxHold } = step, canceller = new AbortController(), { signal } = canceller;
+    if (cancel >= 0) setTimeout(() => canceller.abort(), cancel);
+    this.span("lead", { cancel, max_hold: maxHold }, () =>
+      this.client.lead(`${this.prefix}/${name}`, { maxHold, signal }, (lock) => this.term(step, lock))).catch(ignoreExpected);
+  }
+
+  term(step, { token, signal }) {
+    let until = seconds() + step.ms / 1000;
+    return this.span("term", { token }, async (_, last) => {
+      last.stops = 0;
+      signal.addEventListener("abort", () => {
+        last.stops++;
+        until = seconds() + step.cleanup / 1000;
+      });
+      while (seconds() < until && !this.isAborted) await sleep(20);
+      if (step.throws) throw new Own();
+    });
+  }
+
   elect(step) {
     const { name, style, max_hold: maxHold } = step, candidate = new Candidate();
     const listener = (role, ...more) => this.listener(role, name, step[role], ...more);
     const start = (token) => {
-      const work = this.lead(step, candidate, candidate.work = {}, token);
+      const work = this.workAsLeader(step, candidate, candidate.work = {}, token);
       return style === "thread" ? undefined : work;
     };
     this.candidates.set(name, candidate);
@@ -178,7 +204,7 @@ class Play {
     });
   }
 
-  async lead(step, candidate, work, token) {
+  async workAsLeader(step, candidate, work, token) {
     const until = seconds() + step.ms / 1000;
     const isLost = () => (step.style === "poll" && !candidate.leads()) || (candidate.hasGivenUp && !candidate.leads(token));
     await this.span("work", { of: step.name, token }, async () => {

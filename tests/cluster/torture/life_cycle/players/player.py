@@ -246,6 +246,43 @@ class Play:
                         while not notices and not self.is_aborted:
                             await sleep(20)
 
+    async def do_force(self, _step, inside, hold):
+        kind = fencelock.aio.Client if is_on_loop() else fencelock.Client
+        with self.span("force", token=hold.token, inside=",".join(inside)) as (_, last):
+            last["released"] = await result_of(kind.force_release(self.client, hold.name, hold.token, "a test"))
+
+    async def do_lead(self, step, *_):
+        def work(hold, stop=None):
+            return self.term(step, hold, stop) if is_on_loop() else drive(self.term(step, hold, stop))
+
+        async def call():
+            with running:
+                if cancel >= 0:
+                    asyncio.get_running_loop().call_later(cancel / 1000, asyncio.current_task().cancel)
+                await result_of(self.client.lead(f"{self.prefix}/{step['name']}", work, max_hold=max_hold / 1000))
+
+        cancel, max_hold = step["cancel"] if is_on_loop() else -1, step["max_hold"]
+        running = contextlib.ExitStack()  # the span begins before the actor ends
+        running.enter_context(contextlib.suppress(*EXPECTED))
+        running.enter_context(self.span("lead", cancel=cancel, max_hold=max_hold))
+        self.concurrently(call())
+
+    async def term(self, step, hold, stop):
+        until = time.monotonic() + step["ms"] / 1000
+        with self.span("term", token=hold.token) as (_, last):
+            last["stops"] = 0
+            while time.monotonic() < until and not self.is_aborted:
+                try:
+                    await sleep(20)
+                except asyncio.CancelledError:
+                    last["stops"] += 1
+                if stop and stop.is_set():
+                    last["stops"] = 1
+                if last["stops"]:
+                    until = min(until, time.monotonic() + step["cleanup"] / 1000)
+            if step["throws"]:
+                raise Own
+
     async def do_elect(self, step, *_):
         name, style = step["name"], step["style"]
         candidate = self.candidates[name] = Candidate()
