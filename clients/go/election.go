@@ -27,7 +27,8 @@ var (
 //
 // Lead returns when ctx ends, when the client is closed, or when work returns anything other than a lost lock or
 // *Unavailable. It also returns configuration errors: an invalid argument, a missing permission, or a credential or
-// TLS setup that has never worked.
+// TLS setup that has never worked. So work must return the error of [Lock.Check]: if it returns nil instead, an outage
+// can end the candidate.
 func (c *Client) Lead(ctx context.Context, name string, work func(context.Context, *Lock) error,
 	options ...LockOption) error {
 	if work == nil {

@@ -8,6 +8,15 @@ test('frameworks_cron', python,
     depends: frameworks_programs,
     suite: ['frameworks', 'long'], timeout: 900, priority: 350)
 
+foreach section, package : {'Python': python_installed, 'FastAPI': python_installed, 'Node': node_installed, 'Go': go_pure,
+    'Java': java_package, 'Spring': java_package}
+    test('leader_' + section.to_lower(), python,
+        args: [files('leaders.py'), section],
+        env: rig_environment,
+        depends: [package, frameworks_programs],
+        suite: ['frameworks', 'long'], timeout: 900, priority: 90)
+endforeach
+
 subdir('applications')
 subdir('go')
 subdir('java')

@@ -83,8 +83,8 @@ def causes(source):
 PLACES = [
     ("python", "Client options", PYTHON + "_client.py", python_options("__init__")),
     ("python", "Lock options", PYTHON + "_client.py", python_options("lock.*")),
-    ("python", "Leader election", PYTHON + "_client.py", python_options("election")),
-    ("python", "Queries and watches", PYTHON + "_client.py", python_options("(?!_|lock|election).*")),
+    ("python", "Leader election", PYTHON + "_client.py", python_options("election|lead")),
+    ("python", "Queries and watches", PYTHON + "_client.py", python_options("(?!_|lock|election|lead).*")),
     ("python", "Fence options", PYTHON + "_fenced.py", python_options("__init__")),
     ("python", "Fence options", PYTHON + "_claim.py", python_options("claim")),
     ("stores", None, PYTHON + "s3.py", python_options("claim|write|read|delete")),
