@@ -39,6 +39,13 @@ class Outdated(Case):
         self.assertEqual(sorted({event["name"] for event in events if event["kind"] == "present"}), wanted)
         self.assertEqual(ap.get("GetPlacement")[2]["table"], first)
 
+    def test_a_release_by_force_follows_a_refusal_to_the_home_of_its_name(self):
+        eu, us = Site(self).create(), Site(self).create()
+        self.place("prefix us/ us\n", eu=eu, us=us)
+        lock = acquire(self.client(us.grpc), "us/job")
+        self.client(eu.grpc)("force_release", name="us/job", token=lock.token, reason="stuck").ok(released=1)
+        lock.next("lost").has(cause="force_release")
+
     def test_a_client_leaves_a_replaced_cluster_that_has_returned(self):
         eu, old, new = Site(self).create(), Site(self).create(), Site(self)
         self.place("prefix us/ us\n", eu=eu, us=old)

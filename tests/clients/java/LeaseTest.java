@@ -4,6 +4,7 @@ import static org.junit.Assert.assertThrows;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
+import dev.fencelock.InvalidArgument;
 import dev.fencelock.Lock;
 import dev.fencelock.LockLost;
 import dev.fencelock.LockOptions;
@@ -31,6 +32,18 @@ public class LeaseTest {
     public static void stop() {
         client.close();
         node.close();
+    }
+
+    @Test
+    public void aPrintedLeaseHasItsNameAndTokenButNotItsId() throws Exception {
+        try (Lock lease = client.acquire("printed", ZERO, new LockOptions().lease(HOUR))) {
+            assertEquals("Lock(printed, token " + lease.token() + ")", lease.toString());
+        }
+    }
+
+    @Test
+    public void leadRefusesALease() {
+        assertThrows(InvalidArgument.class, () -> client.lead("led", new LockOptions().lease(HOUR), lock -> {}));
     }
 
     @Test

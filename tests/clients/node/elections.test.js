@@ -1,6 +1,7 @@
 // A leadership is never started once it is lost, and its listeners end before the next one begins.
 "use strict";
 const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
 const { on } = require("node:events");
 const { after, before, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
@@ -66,6 +67,39 @@ test("onLoss stops work that onElected starts late", limit, async () => {
   await until(() => calls.length >= 5);
   assert.deepEqual(calls.slice(0, 5), ["set-up", "stop", "start", "stop", "set-up"]);
   await election.close();
+});
+
+test("a repeated onLoss that fails, or leaves the leader idle, causes a warning", limit, async () => {
+  let mustStop = false, connection;
+  const election = client.election("idle", {
+    async onElected() {
+      connection = { close() {} };
+      await until(() => mustStop);
+      [mustStop, connection] = [false, null];
+    },
+    onLoss() {
+      mustStop = true;
+      connection.close();
+    },
+  });
+  await until(() => connection);
+  await Promise.all([warningOf("failed when it ran again"), warningOf("reset your stop signal"), node.lose("idle")]);
+  await election.close();
+});
+
+test("lead keeps the process alive while its work only waits for the signal", limit, () => {
+  const program = `
+    const stopper = new AbortController(), client = new (require("fencelock").Client)(process.argv[1], { timeout: 60000 });
+    client.lead("alive", { signal: stopper.signal }, ({ signal }) => {
+      setTimeout(() => stopper.abort(), 200).unref();
+      return require("node:events").once(signal, "abort");
+    }).then(() => console.log("stopped"));`;
+  assert.equal(String(execFileSync(process.execPath, ["-e", program, node.endpoints])), "stopped\n");
+});
+
+test("a standby refuses work that could never run", limit, async () => {
+  await node.hold("standby");
+  for (const work of [undefined, function* generate() {}]) await assert.rejects(client.lead("standby", {}, work), /work must be/);
 });
 
 for (const closed of ["client", "election"]) {

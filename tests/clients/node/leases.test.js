@@ -5,6 +5,7 @@ const { once } = require("node:events");
 const net = require("node:net");
 const { after, before, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
+const { inspect } = require("node:util");
 const v8 = require("node:v8");
 const vm = require("node:vm");
 const { Client, LockLost, Unavailable } = require("fencelock");
@@ -101,4 +102,12 @@ test("a lease's release that has failed is sent again by the next call", async (
     throw error;
   }));
   assert.deepEqual((await client.describe("unreleased")).holders, []);
+});
+
+test("a printed lease has its name and token, but not its ID", async () => {
+  const lease = await client.acquire("printed", { lease: 600000 });
+  for (const text of [inspect(lease), `${lease}`]) assert.equal(text, `Lock(printed, token ${lease.token})`);
+  assert.match(inspect(new Proxy(lease, {})), /Lock\(printed/);
+  await lease.release();
+  assert.equal(inspect(lease), "Lock(printed)");
 });

@@ -42,5 +42,6 @@ export async function follow(): Promise<string | undefined> {
   await using other = new Client({ endpoints: [node.endpoints], onState: (state) => state === "connected" });
   await using lock = await other.acquire("invoice/1", { wait: Infinity, onWaiter: (held) => held.release() });
   for await (const { kind } of other.watch("invoice/", { prefix: true })) if (kind === "caught_up") break;
+  await other.lead("leader", { signal: lock.signal, value: "a" }, ({ name, token }) => other.forceRelease(name, token, "a test"));
   return lock.loss?.cause ?? (await other.history("invoice/1")).holds[0].cause;
 }

@@ -18,6 +18,9 @@ async def use(client: fencelock.Client, aio: fencelock.aio.Client) -> None:
     await (await aio.lock_all(["a"], lease=60).acquire()).extend(120)
     await aio.describe("a", waiters=1), await aio.names(fast=True), await aio.history("a", limit=1)
     await aio.release_lease("a", "b")
+    released: bool = client.force_release("a", 1, "b") and await aio.force_release("a", 1, "b")
+    client.lead("a", lambda lock, stop: stop.wait(lock.remaining), value="b")
+    await aio.lead("a", lambda lock: lock.release(), max_hold=60)
     await aio.election("a").aclose()
 
     @client.locked("{number}", max_hold=60)

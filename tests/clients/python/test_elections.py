@@ -29,6 +29,22 @@ class Elections(Case):
         self.addCleanup(loop.call_soon_threadsafe, loop.stop)
         return asyncio.run_coroutine_threadsafe(coroutine, loop).result(PATIENCE)
 
+    def test_a_leader_that_a_repeated_on_loss_has_left_idle_is_warned(self):
+        stop, started = threading.Event(), threading.Event()
+
+        async def work(_token):
+            started.set()
+            while not stop.is_set():
+                await asyncio.sleep(0.02)
+            stop.clear()
+
+        async def join():
+            return self.client.election(self.name, on_elected=work, on_loss=lambda _: stop.set())
+
+        with self.run_on_loop(join()), self.warning_of("reset your stop signal"):
+            self.assertTrue(started.wait(PATIENCE))
+            self.node.lose(self.name)
+
     def check_slow_listener(self, slow, is_async, end):
         calls, may_end = queue.Queue(), threading.Event()
         self.addCleanup(may_end.set)

@@ -10,6 +10,12 @@ from rig.proxy import Proxy
 
 
 class Leases(Case):
+    def test_a_printed_lease_has_its_name_and_token_but_not_its_id(self):
+        lock = self.client.lock("printed", lease=600)
+        with lock as hold:
+            self.assertEqual({repr(lock), str(hold)}, {f"<Lock 'printed', token {hold.token}>"})
+        self.assertEqual(repr(hold), "<Lock 'printed'>")
+
     def test_a_lease_outlasts_its_process_and_ends_with_a_block(self):
         lease_id = self.output("""
             import warnings

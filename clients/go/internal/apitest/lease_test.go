@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -95,4 +96,13 @@ func TestTheEndOfALeaseReachesEarlyAndLateListeners(t *testing.T) {
 	}
 	<-early
 	<-late.Lost()
+}
+
+func TestAPrintedLeaseHasItsNameAndTokenButNotItsID(t *testing.T) {
+	lock := acquire(t, connect(t, fencelock.Options{}), t.Name(), fencelock.Lease(time.Hour))
+	for _, format := range []string{"%v", "%+v", "%#v"} {
+		if text := fmt.Sprintf(format, lock); text != fmt.Sprintf("Lock(%s, token %d)", t.Name(), lock.Token()) {
+			t.Error(text)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 """What only Python's drivers and frameworks invite. Each habit names the drivers that it is checked with."""
 import asyncio
 import contextlib
+import gc
 import re
 import types
 import unittest
@@ -324,6 +325,16 @@ def a_claim_takes_a_scoped_session_and_names_wrong_arguments(driver, _, lock):
         expect.assertRaisesRegex(TypeError, "a different connection", fencelock.claim, pool, lock)
     expect.assertRaisesRegex(TypeError, "only builds", fencelock.claim, sqlalchemy.text, lock, driver.engine.name)
     expect.assertRaisesRegex(TypeError, "store is missing", fencelock.claim, print, lock)
+
+
+@habit("sqlalchemy-session")
+def a_dropped_session_returns_its_connection_at_the_first_collection(_driver, _database, lock):
+    engine = sqlalchemy.create_engine("sqlite://", poolclass=sqlalchemy.pool.QueuePool)
+    with contextlib.closing(engine.raw_connection()) as pooled:
+        pooled.driver_connection.executescript(fencelock.kit("sqlite"))
+    fencelock.claim(sqlalchemy.orm.Session(engine), lock)
+    gc.collect()
+    expect.assertEqual(engine.pool.checkedout(), 0)
 
 
 @habit("sqlalchemy-session")
