@@ -48,6 +48,7 @@
 #include "core/machine.h"
 #include "identity/identity.h"
 #include "node/quotas.h"
+#include "protocol/loss_line.h"
 #include "protocol/message.h"
 
 struct fl_node;
@@ -92,6 +93,11 @@ struct fl_node_ops {
     void (*close_backup)(void *ctx);
     /* May be NULL. Gets every effect of the machine, in log order; for recorders and tests. */
     void (*observe)(void *ctx, const struct fl_effect *effect);
+    /* Only after fl_node_note_leader() (node/losses.h). The time of day; the number of voters, or 0
+     * if this node is not one; and each loss that the node records, with the end of its hold. */
+    uint64_t (*wall_ms)(void *ctx);
+    unsigned (*voters)(void *ctx);
+    void (*lost)(void *ctx, const struct fl_effect *end, const struct fl_loss_line *loss);
 };
 
 struct fl_node_config {

@@ -4,6 +4,8 @@ protocol_sources = files(
     'client_counts.c',
     'expiry.c',
     'feature.c',
+    'loss_line.c',
+    'loss_verdict.c',
     'message.c',
     'page.c',
     'unapplied.c',

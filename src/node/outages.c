@@ -1,0 +1,67 @@
+#include "node/outages.h"
+
+/* After an outage, a follower needs a moment to learn what was granted before it. */
+#define CATCH_UP_MS 2000
+
+/* A leader may notice only this late that it has lost its majority. */
+static uint64_t unnoticed_ms(const struct fl_outages *outages)
+{
+    return 2 * outages->election_timeout_ms;
+}
+
+static bool is_outage(const struct fl_outages *outages, const struct fl_outage *gap)
+{
+    return gap->from_ms == 0 || gap->until_ms > gap->from_ms + outages->election_timeout_ms;
+}
+
+void fl_outages_note_leader(struct fl_outages *outages, uint64_t seen_ms, fl_token token,
+                            bool is_leader)
+{
+    struct fl_outage *last = &outages->ring[(outages->n + FL_OUTAGES_MAX - 1) % FL_OUTAGES_MAX];
+    struct fl_outage gap = {outages->leader_seen_ms, seen_ms, token};
+
+    if (seen_ms <= outages->leader_seen_ms)
+        return;
+    if (!is_leader && seen_ms < last->until_ms + CATCH_UP_MS)
+        last->token = token;
+    if (is_outage(outages, &gap))
+        outages->ring[outages->n++ % FL_OUTAGES_MAX] = gap;
+    outages->leader_seen_ms = seen_ms;
+}
+
+bool fl_outages_has_leader(const struct fl_outages *outages, uint64_t now_ms)
+{
+    return now_ms <= outages->leader_seen_ms + unnoticed_ms(outages);
+}
+
+/* Returns the time for which the outage may have kept the client from renewing. */
+static uint64_t add_outage(struct fl_loss_line *loss, const struct fl_outage *outage)
+{
+    uint64_t ms = outage->until_ms - outage->from_ms;
+
+    if (outage->from_ms == 0) {
+        loss->is_after_restart = true;
+        return loss->ttl_ms;
+    }
+    if (ms > loss->outage_ms)
+        loss->outage_ms = ms;
+    return ms;
+}
+
+void fl_outages_judge(const struct fl_outages *outages, uint64_t now_ms, struct fl_loss_line *loss)
+{
+    struct fl_outage present = {.from_ms = outages->leader_seen_ms, .until_ms = now_ms};
+    uint64_t doubt_ms = unnoticed_ms(outages), n = 0;
+
+    if (is_outage(outages, &present))
+        doubt_ms += add_outage(loss, &present);
+    for (; n < outages->n && n < FL_OUTAGES_MAX; n++) {
+        const struct fl_outage *outage = &outages->ring[(outages->n - 1 - n) % FL_OUTAGES_MAX];
+
+        if (loss->token > outage->token || outage->until_ms + 2 * loss->ttl_ms < now_ms)
+            break;
+        doubt_ms += add_outage(loss, outage);
+    }
+    loss->cause =
+        n < FL_OUTAGES_MAX && doubt_ms < loss->ttl_ms / 2 ? FL_LOSS_SILENT : FL_LOSS_UNKNOWN;
+}
