@@ -1,0 +1,13 @@
+/* Keeps the node's record of lost locks over a restart, in two files of its data directory. They
+ * are disposable: nothing syncs them, no error stops the node, and earlier releases ignore them.
+ * Only background threads touch them, because any call on a file can hang. */
+#ifndef FL_DAEMON_LOSS_FILES_H
+#define FL_DAEMON_LOSS_FILES_H
+
+#include "node/node.h"
+
+/* Gives the node what the files contain, and saves its new lines until the process exits. Call it
+ * once, before the event loop runs. */
+void fl_loss_files_attach(const char *directory, struct fl_node *node);
+
+#endif
