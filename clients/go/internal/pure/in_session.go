@@ -8,6 +8,7 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
 	"github.com/fencelock/fencelock/clients/go/internal/session"
 	"github.com/fencelock/fencelock/clients/go/internal/state"
+	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
 // inSession is the back end of a lock that heartbeats keep.
@@ -117,6 +118,9 @@ func (s *inSession) cancel() {
 }
 
 func (s *inSession) release() func() error {
+	if s.cause == fault.NoProgress {
+		s.request.GiveUp = wire.NoProgress
+	}
 	s.cluster.step(func() { s.cluster.session.Release(s.request) })
 	giveUp := clock.Now() + s.Timeout
 	return func() (err error) {

@@ -45,6 +45,8 @@ type Request struct {
 	HasOtherHome bool
 	// IsDelivered is set by the owner: the application has the grant.
 	IsDelivered bool
+	// GiveUp is set by the owner before a release, so that the cluster lists the lock as lost.
+	GiveUp wire.GiveUp
 
 	state     requestState
 	waitEnd   clock.Time // reconnects do not change it
@@ -190,7 +192,7 @@ func (s *Session) send(r *Request) {
 			s.cancelRequest(r)
 		}
 		s.sendRelease(wire.KnownHold{Name: wanted.Name, RequestID: wanted.RequestID, Token: r.Grant.Token,
-			FastToken: r.Grant.FastToken}, s.background[r] != 0)
+			FastToken: r.Grant.FastToken}, s.background[r] != 0, r.GiveUp)
 		return
 	}
 	delete(s.byToken, r.Grant.Token)
@@ -201,12 +203,12 @@ func (s *Session) send(r *Request) {
 	}
 }
 
-func (s *Session) sendRelease(hold wire.KnownHold, isBackground bool) {
+func (s *Session) sendRelease(hold wire.KnownHold, isBackground bool, giveUp wire.GiveUp) {
 	if hold.Token != 0 {
 		hold.FastToken = 0
 	}
 	s.stream.Send(wire.SessionRequest{Release: &wire.ReleaseRequest{Name: hold.Name, RequestID: hold.RequestID,
-		Token: hold.Token, FastToken: hold.FastToken, Background: isBackground}})
+		Token: hold.Token, FastToken: hold.FastToken, Background: isBackground}, GiveUp: giveUp})
 }
 
 func (s *Session) sendCancel(id uint64, tier wire.Tier) {
@@ -233,10 +235,11 @@ func (s *Session) sendUnsent() {
 	s.resendAt = clock.Never
 }
 
-// sendWithdrawals comes before a close, which would leave the minimum holds of unused grants.
+// sendWithdrawals comes before a close, which would leave the minimum holds of unused grants, and would make a lock
+// that was given up look like finished work.
 func (s *Session) sendWithdrawals() {
 	for _, r := range s.requests {
-		if r.needsWithdrawal && !r.isSent {
+		if (r.needsWithdrawal || r.GiveUp != 0) && !r.isSent {
 			s.send(r)
 		}
 	}
@@ -430,7 +433,7 @@ func (s *Session) reconcile(m *wire.Opened) {
 	}
 	for _, hold := range m.Holds {
 		if s.markKnown(hold.RequestID) {
-			s.sendRelease(hold, false)
+			s.sendRelease(hold, false, 0)
 		}
 	}
 	for _, wait := range m.Waits {

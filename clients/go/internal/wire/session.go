@@ -69,7 +69,15 @@ type SessionRequest struct {
 
 	FastHolds            *FastHolds `pb:"10"`
 	ResumesWithFastHolds bool       `pb:"11"` // with Open and Resume
+
+	GiveUp GiveUp `pb:"12"` // with Release
 }
+
+// GiveUp says why the work under a lock was cut short; 0: it was not.
+type GiveUp uint32
+
+// NoProgress means that the work has exceeded its MaxHold.
+const NoProgress GiveUp = 2
 
 // FastHolds is a page of the fast locks that a resuming client has.
 type FastHolds struct {
