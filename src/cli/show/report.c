@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/str.h"
 
@@ -115,6 +116,16 @@ void cli_rank_row(json_t *rows, json_t *row, const char *key, bool is_descending
     json_array_insert_new(rows, place, row);
     if (json_array_size(rows) > max)
         json_array_remove(rows, max);
+}
+
+json_t *cli_time_json(uint64_t unix_ms)
+{
+    time_t then = (time_t)(unix_ms / 1000);
+    char text[32];
+    struct tm utc;
+
+    strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&then, &utc));
+    return json_string(text);
 }
 
 void cli_add_gap(json_t *document, const char *list, const char *why)

@@ -20,6 +20,8 @@ void cli_print_verdict(const json_t *verdict);
 /* As monitoring plugins: 0 ok, 1 warning, 2 critical, 3 unknown. */
 int cli_verdict_exit_code(const json_t *verdict);
 
+/* In UTC, as in the logs, so that people can search for it. */
+json_t *cli_time_json(uint64_t unix_ms);
 json_t *cli_claim_json(const struct fl_claim_item *item);
 /* Adds the row to at most `max` rows in the order of their number `key`. Takes the row. */
 void cli_rank_row(json_t *rows, json_t *row, const char *key, bool is_descending, size_t max);
