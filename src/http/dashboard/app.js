@@ -184,6 +184,11 @@ const pages = {
     list.items = list.items.sort((a, b) => a.token - b.token).slice(0, OLDEST);
     return () => show(main, views.oldest(list, OLDEST, act));
   },
+  async lost(query) {
+    frame("Lost locks", "Show", textField("prefix", "Prefix", "Prefix, e.g. invoice/"));
+    const list = await get("AdminService/ListLosses", { prefix: query.get("prefix") || "", ...pageOf(query) });
+    return () => fillFrame([], views.losses(list, act));
+  },
   async sessions(query) {
     const search = (query.get("search") || "").trim(), isId = /^s_[0-9a-f]{32}$/.test(search);
     frame("Sessions", "Search", textField("search", "Search", "Client, identity or session ID"));
