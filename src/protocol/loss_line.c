@@ -50,6 +50,7 @@ static void put_loss(struct fl_buf *out, const struct fl_loss_line *line)
     put_text(out, line->reason);
     put_number(out, line->ttl_ms);
     put_number(out, line->outage_ms);
+    put_number(out, line->stall_ms);
     put_number(out, line->voters);
     put_number(out, line->is_after_restart);
     put_number(out, line->is_from_leader);
@@ -129,6 +130,7 @@ static void take_loss(struct fields *fields, struct fl_loss_line *line)
     line->reason = take_text(fields, FL_REASON_MAX);
     line->ttl_ms = take_number(fields, UINT32_MAX);
     line->outage_ms = take_number(fields, FL_LOSS_PRESENT);
+    line->stall_ms = take_number(fields, FL_LOSS_PRESENT);
     line->voters = take_number(fields, UINT32_MAX);
     line->is_after_restart = take_number(fields, 1);
     line->is_from_leader = take_number(fields, 1);

@@ -1,5 +1,5 @@
 /* One line of a node's record of lost locks. A node writes these lines to its files, and sends them
- * to a gateway that asks for the list. docs/internals/log-format.md describes the fields. */
+ * to a gateway that asks for the list. Tabs separate the fields, and the last is a checksum. */
 #ifndef FL_PROTOCOL_LOSS_LINE_H
 #define FL_PROTOCOL_LOSS_LINE_H
 
@@ -42,6 +42,7 @@ struct fl_loss_line {
     enum fl_loss_cause cause;
     uint64_t token, ttl_ms;
     uint64_t outage_ms; /* the longest recent time in which this node saw no working leader */
+    uint64_t stall_ms;  /* the same, but including the times in which its log was stuck */
     uint64_t voters;    /* of the cluster; 0: this node was not one of them */
     bool is_after_restart, is_from_leader;
     struct fl_str name, client, identity, by, reason;

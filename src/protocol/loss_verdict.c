@@ -5,7 +5,7 @@ static bool has_seen_more(const struct fl_loss_line *a, const struct fl_loss_lin
 {
     if (a->is_after_restart != b->is_after_restart)
         return b->is_after_restart;
-    return a->outage_ms < b->outage_ms;
+    return a->outage_ms != b->outage_ms ? a->outage_ms < b->outage_ms : a->stall_ms < b->stall_ms;
 }
 
 /* A follower may apply an entry long after the leader. */
@@ -38,6 +38,7 @@ struct fl_loss_verdict fl_loss_verdict_of(const struct fl_loss_line *const *reco
     verdict = (struct fl_loss_verdict){*cause, .has_majority = 2 * witnesses > voters};
     verdict.loss.at_unix_ms = time->at_unix_ms;
     verdict.loss.outage_ms = outage->outage_ms;
+    verdict.loss.stall_ms = outage->stall_ms;
     verdict.loss.is_after_restart = outage->is_after_restart;
     if (cause->cause == FL_LOSS_UNKNOWN && verdict.has_majority &&
         outage->outage_ms >= cause->ttl_ms)
@@ -76,9 +77,12 @@ void fl_loss_verdict_explain(const struct fl_loss_verdict *verdict, struct fl_bu
     if (loss->outage_ms != 0)
         fl_buf_printf(out, "; %s had no working leader for %.1f s (TTL %g s)", witness,
                       (double)loss->outage_ms / 1000, ttl_s);
+    if (loss->stall_ms > 2 * loss->outage_ms) /* otherwise the outage explains it */
+        fl_buf_printf(out, "; %s could not write its log for %.1f s", witness,
+                      (double)loss->stall_ms / 1000);
     if (loss->is_after_restart)
         fl_buf_printf(out, "; %s had just started", verdict->has_majority ? "the nodes" : witness);
-    else if (loss->cause == FL_LOSS_UNKNOWN && loss->outage_ms == 0)
+    else if (loss->cause == FL_LOSS_UNKNOWN && loss->stall_ms == 0)
         fl_buf_printf(out, "; no outage was seen, but a TTL of %g s is too short to rule one out",
                       ttl_s);
 }
