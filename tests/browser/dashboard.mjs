@@ -81,7 +81,7 @@ async function until(condition, what) {
 }
 
 async function fits(page) {
-  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= window.innerWidth), "the page is wider than the screen");
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth) <= page.viewportSize().width, "the page is wider than the screen");
 }
 
 // --- Stories ---
@@ -291,6 +291,32 @@ async function aSessionIsEnded(page, sessions) {
   await page.locator("#notices .notice", { hasText: "Possible deadlock" }).waitFor({ state: "detached" });
 }
 
+async function lostLocksAreListedAsText(page) {
+  await page.getByRole("link", { name: "Lost" }).click();
+  await sees(page, "force-released by operator: its host is gone");
+  assert.match(await page.locator("tr", { hasText: HOSTILE }).innerText(), /settler-eu-2.*ended by operator: it waits in a circle/s);
+  assert.equal(await page.locator("main img").count(), 0);
+  await sees(page, "This list is complete for strict locks since");
+  await fits(page);
+  const gaps = { complete_since_unix_ms: 0, missing_nodes: [{ node_id: 2, error: "it is down" }] };
+  await withAnswers(page, "AdminService/ListLosses", (list) => Object.assign(list, gaps, { losses: [...list.losses, ...list.losses] }), async () => {
+    await sees(page, "Node 2 did not answer");
+    assert.match(await text(page), /On this page: 6 session end, 1 force release.*may be incomplete/s);
+  });
+  await page.getByLabel("Prefix").fill("invoice/");
+  await page.getByRole("button", { name: "Show" }).click();
+  await until(async () => /^(?!.*ledger).*INV-8100/s.test(await text(page)), "that prefix alone");
+}
+
+async function aFreeLockIsFoundByItsName(page) {
+  await sees(page, "ledger/a");
+  await page.getByLabel("Prefix").fill("invoice/us/INV-8100");
+  await page.getByRole("button", { name: "Show" }).click();
+  await sees(page, "No locks with this prefix.");
+  await page.getByRole("button", { name: "invoice/us/INV-8100" }).click();
+  await sees(page, "it waits in a circle", "#detail");
+}
+
 async function lostNodesAreReported(page, cluster, own) {
   await page.getByRole("link", { name: "Overview" }).click();
   await sees(page, "Grants per second");
@@ -465,6 +491,11 @@ async function main() {
     await shoot(phone, "sessions-phone-dark");
     await aSessionIsEnded(desktop, sessions);
     await shoot(desktop, "sessions-desktop");
+    for (const [page, name] of [[desktop, "desktop"], [phone, "phone-dark"]]) {
+      await lostLocksAreListedAsText(page);
+      await shoot(page, `lost-${name}`);
+    }
+    await aFreeLockIsFoundByItsName(await back(desktop));
     assert.deepEqual(complaints, []);
     desktop.isOurs = phone.isOurs = false; // from here on, failed requests are expected in the console
     await phone.close();
