@@ -59,6 +59,12 @@ slow_disk = shared_module('slow_disk', 'raft/slow_disk.c', override_options: 'b_
 # Takes IPv6 from a node, moves its clock, or kills its child.
 odd_host = shared_module('odd_host', 'daemon/odd_host.c', override_options: 'b_sanitize=none')
 
+# Makes one file of a node hang.
+hung_file = shared_module('hung_file', 'daemon/hung_file.c', override_options: 'b_sanitize=none')
+
+# Holds one lock, and does nothing else.
+plain_holder = executable('plain_holder', 'daemon/plain_holder.c', dependencies: fencelock_dep)
+
 # FOLDER/NAME.py: its seconds, and what else it needs.
 cluster_tests = {
     'cli/cli_cluster': [20, failing_fork],
@@ -194,6 +200,10 @@ foreach name, spec : {
     'sick_nodes': [[files('cli/sick_nodes.py'), 'Alerts'], 40, [], 'long'],
     'stalled_logs': [[files('daemon/stalled_logs.py'), 'Exits'], 6, [], []],
     'overflowing_logs': [[files('daemon/stalled_logs.py'), 'Overflows'], 10, [], 'long'],
+    'lost_locks': [[files('daemon/lost_locks.py'), 'Listing', 'Files', 'Access'], 5, [], []],
+    'lost_locks_damage': [[files('daemon/lost_locks.py'), 'Damage'], 20, hung_file, 'long'],
+    'loss_causes': [[files('daemon/loss_causes.py'), 'FrozenMajority'], 150, plain_holder, 'long'],
+    'loss_causes_partition': [[files('daemon/loss_causes.py'), 'PartitionBehindGateway'], 180, [plain_holder, netbox], 'long'],
     'booted_units': [files('cli/booted_units.py'), 240, [], 'long'],
     'endings': [[files('cli/endings.py'), 'Stops', 'Leave', 'Zombies'], 15, slow_walk, []],
     'endings_of_crowds': [[files('cli/endings.py'), 'Crowds'], 30, slow_walk, 'long'],

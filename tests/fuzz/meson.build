@@ -15,6 +15,7 @@ fuzz_harnesses = {
     'grpc': [[http_dep], fuzz_service],
     'http': [[http_dep], fuzz_service],
     'links': [[http_dep], fuzz_service + files('../unit/protocol/message_samples.c')],
+    'lost_locks': [[gateway_dep], []],
     'machine': [[core_dep], files('../model/trace.c')],
     'machine_snapshot': [[core_dep], []],
     'node_message': [[protocol_dep], files('../unit/protocol/message_samples.c')],

@@ -21,6 +21,7 @@ foreach name, needs : {
     'mixed_disks': [['releases', 'long'], 30, diskbox],
     'mixed_lag': [['releases', 'long'], 30, slow_disk],
     'mixed_leaders': [['releases', 'long'], 30, []],
+    'mixed_losses': [['releases', 'long'], 30, []],
     'mixed_programs': [['releases', 'long'], 400, all_clients],
 }
     test(name, python,

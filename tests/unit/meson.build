@@ -39,7 +39,7 @@ unit_tests = [
     ['rpc', ['rpc_calls', 'rpc_names'], [], [rpc_dep, threads]],
     ['rpc', ['rpc_frames'], ['net/stepped_loop.c'], [rpc_dep, threads, declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms')]],
     ['gateway', ['gateway_cycles', 'gateway_outcome', 'gateway_router', 'gateway_strict', 'gateway_throttle'], [], [gateway_pure_dep]],
-    ['gateway', ['gateway_files', 'gateway_verdict'], [], [gateway_dep]],
+    ['gateway', ['gateway_files', 'gateway_losses', 'gateway_verdict'], [], [gateway_dep]],
     ['gateway', ['gateway_calls', 'gateway_rights', 'gateway_stream'], ['gateway/gateway_rig.c'], [gateway_dep]],
     ['gateway', ['gateway_node'], ['gateway/gateway_rig.c', 'gateway/solo_node.c'], [gateway_dep]],
     ['gateway', ['gateway_servers'], [], [gateway_dep,

@@ -134,6 +134,8 @@ def progress_keeps_a_lock_and_a_leadership(s):
     lock.next("lost").has(cause="no_progress")
     election.next("deposed").has(cause="no_progress")
     s.acquire(client, wait=MINUTE).ok()
+    listed = s.service.operator("history", "--lost", s.name)["losses"]
+    assert [loss["cause"] for loss in listed if loss["name"] == s.name] == ["no_progress"], listed
 
 
 @scenario

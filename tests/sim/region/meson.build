@@ -4,7 +4,7 @@ region_sources = files(
     'gateway_host_rpc.c', 'linear.c', 'liveness.c', 'look.c', 'losses.c', 'net.c', 'observer.c', 'phases.c', 'process.c',
     'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rights.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
     'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'successions.c', 'tables.c', 'tool.c',
-    'zones.c',
+    'zones.c', 'blame.c',
     'fast_caller.c', 'fast_outages.c', 'fast_queue.c', 'fast_tier.c', 'redis.c', 'redis_conn.c', 'redis_lua.c')
 region_recovery = []
 foreach name : ['confirmation', 'restore_state', 'succession', 'survivor']
@@ -14,6 +14,7 @@ region_others = files('../../../src/net/handshake.c', '../../../src/rpc/status.c
     '../../model/model.c', '../../model/trace.c')
 region_wraps = []
 foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
+    'fl_loss_book_write', # blame.c
     'fl_gateway__stream_names_locks', # fast_tier.c
     'fl_hold_step', 'fl_session_init', 'fl_session_step', 'fl_wire_deliver', # app.c, worker.c
     'fl_engine_appended', 'fl_engine_confirm', 'fl_engine_form', 'fl_engine_installed', 'fl_engine_new', 'fl_engine_snapshot_finish',

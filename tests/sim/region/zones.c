@@ -1,5 +1,7 @@
 #include "zones.h"
 
+#include "blame.h"
+
 /* The defaults of libfencelock and fencelockd. */
 #define TTL_MS      10000
 #define TIMEOUT_MS  5000
@@ -257,4 +259,6 @@ void zones_play(struct world *world)
         play_fault(g, (enum fault)timeline_between(t, 0, FAULTS - 1));
         watch(g, REGION_SETTLE_US + timeline_between(t, 0, TTL_MS / 3 * MS));
     }
+    if (!timeline_has_failed(t))
+        blame_play(g);
 }

@@ -64,6 +64,10 @@ struct fl_request sample_request(enum fl_request_type type)
     case FL_REQ_REPORT_CLIENTS:
         q.report.counts = FL_STR("(any bytes)");
         break;
+    case FL_REQ_REPORT_GIVE_UP:
+        q.give_up.token = 417;
+        q.give_up.why = 2;
+        break;
     case FL_REQ_REPORT_FILES:
         q.files.packed = FL_STR("(a message)");
         break;

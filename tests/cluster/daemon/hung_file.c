@@ -1,0 +1,21 @@
+/* A library for LD_PRELOAD. Opening a file whose path contains HUNG_FILE never returns. */
+#undef _FORTIFY_SOURCE /* it would define open() */
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+__attribute__((visibility("default"))) int open(const char *path, int flags, ...)
+{
+    const char *hung = getenv("HUNG_FILE");
+    va_list arguments;
+    mode_t mode;
+
+    va_start(arguments, flags);
+    mode = (flags & O_CREAT) != 0 ? va_arg(arguments, mode_t) : 0;
+    va_end(arguments);
+    while (hung != NULL && strstr(path, hung) != NULL)
+        pause();
+    return openat(AT_FDCWD, path, flags, mode);
+}

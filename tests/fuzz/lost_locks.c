@@ -1,0 +1,84 @@
+/* The files of lost locks, and the same lines as a node's answer to a gateway. */
+#include "fuzz.h"
+
+#include "base/hash.h"
+#include "gateway/loss_list.h"
+#include "protocol/wire.h"
+
+#define INSTANCE 7
+
+/* A fuzzer cannot guess checksums. */
+static void put_with_checksums(struct fl_buf *out, struct fl_str text)
+{
+    size_t start = 0;
+
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.data[i] == '\n') {
+            fl_buf_printf(out, "%u", fl_crc32c(INSTANCE, text.data + start, i - start));
+            start = i + 1;
+        }
+        fl_buf_put_u8(out, (uint8_t)text.data[i]);
+    }
+}
+
+static void check_round_trips(struct fl_str text)
+{
+    struct fl_buf again = FL_BUF_INIT;
+    struct fl_loss_line line;
+
+    while (fl_loss_line_next(&text, INSTANCE, &line)) {
+        uint32_t checksum = line.checksum;
+
+        fl_loss_line_put(&again, INSTANCE, &line);
+        FL_REQUIRE(line.checksum == checksum);
+    }
+    fl_buf_deinit(&again);
+}
+
+static void check_response(struct fl_str lines)
+{
+    Fencelock__V1__ListLossesRequest request = FENCELOCK__V1__LIST_LOSSES_REQUEST__INIT;
+    struct fl_loss_list *list;
+    struct fl_arena arena;
+    struct fl_str packed;
+    const char *field;
+
+    request.page_size = 2;
+    fl_arena_init(&arena);
+    list = fl_loss_list_new(&arena, INSTANCE, &request, FL_STR(""));
+    fl_loss_list_add(list, lines);
+    fl_loss_list_finish(list, NULL);
+    FL_REQUIRE(list->response.n_losses <= request.page_size);
+    packed = fl_wire_packed(&arena, &list->response.base);
+    FL_REQUIRE(fl_wire_unpack(&arena, list->response.base.descriptor, packed.data, packed.len,
+                              &field) != NULL);
+    fl_arena_deinit(&arena);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct fl_str input = {(const char *)data, size};
+    struct fl_buf lines = FL_BUF_INIT;
+    struct fl_loss_book book;
+
+    put_with_checksums(&lines, input);
+    check_round_trips(fl_buf_str(&lines));
+    fl_loss_book_init(&book);
+    fl_loss_book_load(&book, INSTANCE, input);
+    fl_loss_book_load(&book, INSTANCE, fl_buf_str(&lines));
+    fl_loss_book_put_spans(&book, INSTANCE, FL_LOSS_PRESENT, &lines);
+    check_response(fl_buf_str(&lines));
+    fl_loss_book_deinit(&book);
+    fl_buf_deinit(&lines);
+    return 0;
+}
+
+void fuzz_seeds(void)
+{
+    fuzz_seed_text(
+        "begin\t1000\t0\t0\t\n"
+        "lost\t2000\t5\t1\ta/1\t3\tweb\tshop\tunknown\t\t\t5000\t8000\t8000\t3\t0\t1\t0\t\n"
+        "lost\t3000\t6\t0\ta/2\t4\t\t\tforce_release\tann\tstuck\t0\t0\t0\t3\t0\t0\t0\t\n"
+        "2 lines were dropped\n"
+        "end\t4000\t9\t0\t\n");
+}

@@ -1,0 +1,91 @@
+#include "blame.h"
+
+#include "node/loss_book.h"
+
+enum outage { FREEZE, CRASH, PARTITION, HUNG_DISKS, HUNG_ELECTION, OUTAGES };
+
+static unsigned n_silent; /* records of all nodes */
+
+struct fl_str __real_fl_loss_book_write(struct fl_loss_book *, uint64_t, struct fl_loss_line *);
+struct fl_str __wrap_fl_loss_book_write(struct fl_loss_book *, uint64_t, struct fl_loss_line *);
+
+struct fl_str __wrap_fl_loss_book_write(struct fl_loss_book *book, uint64_t instance,
+                                        struct fl_loss_line *line)
+{
+    n_silent += line->cause == FL_LOSS_SILENT;
+    return __real_fl_loss_book_write(book, instance, line);
+}
+
+static void strike_node(struct region *g, unsigned id, enum outage outage, uint64_t until_us)
+{
+    struct replica *r = &g->replicas[id];
+
+    if (!replica_is_up(r))
+        return;
+    if (outage == FREEZE) {
+        replica_pause(r, until_us);
+    } else if (outage == CRASH) {
+        replica_crash(r, false);
+    } else if (outage == PARTITION) {
+        for (unsigned other = 1; other <= g->options.nodes; other++)
+            if (other != id)
+                region_cut(g, &r->process, &g->replicas[other].process, true);
+    } else {
+        r->disk_hangs_until_us = until_us;
+        if (outage == HUNG_ELECTION && r->leads)
+            replica_pause(r, g->time->now_us + 2 * S);
+    }
+}
+
+static void strike_majority(struct region *g, uint64_t us)
+{
+    static const char *const words[OUTAGES] = {"most nodes freeze", "most nodes crash",
+                                               "most nodes are cut off", "most disks hang",
+                                               "most disks hang, and the leader pauses"};
+    enum outage outage = (enum outage)timeline_between(g->time, 0, OUTAGES - 1);
+    unsigned nodes = g->options.nodes;
+    unsigned first = (unsigned)timeline_between(g->time, 1, nodes);
+    unsigned n = (unsigned)timeline_between(g->time, nodes / 2 + 1, nodes);
+
+    region_enter(g, words[outage]);
+    for (unsigned i = 0; i < n; i++)
+        strike_node(g, (first + i) % nodes + 1, outage, g->time->now_us + us);
+    region_run(g, us);
+    region_enter(g, "the outage ends");
+    region_heal(g);
+}
+
+static void check_dead_client(struct region *g, uint64_t ttl_us)
+{
+    struct app *app = &g->apps[0];
+
+    region_enter(g, "a client dies");
+    app_crash(app, true);
+    app_start(app);
+    app_ask(app, 0, 0, FL_SHARED, 0);
+    region_run(g, 2 * S);
+    app_crash(app, true);
+    region_run(g, ttl_us + 2 * S);
+    if (n_silent == 0)
+        timeline_fail(g->time, "V13: a dead client of a healthy cluster is not called silent");
+}
+
+void blame_play(struct region *g)
+{
+    uint64_t ttl_us = (uint64_t)g->options.app.ttl_ms * MS;
+    uint64_t n = timeline_between(g->time, 1, 4);
+
+    region_run(g, ttl_us); /* the sessions of earlier processes expire */
+    n_silent = 0;
+    for (uint64_t i = 0; i < n; i++) {
+        uint64_t us_max = timeline_one_in(g->time, 3) ? ttl_us / 2 : 3 * ttl_us;
+
+        strike_majority(g, timeline_between(g->time, S, us_max));
+        region_run(g, timeline_between(g->time, 0, 2 * S));
+    }
+    region_run(g, 2 * ttl_us);
+    if (n_silent != 0)
+        timeline_fail(g->time, "V13: a healthy, connected client is called silent");
+    else
+        check_dead_client(g, ttl_us);
+}

@@ -1,0 +1,173 @@
+/* The list of lost locks, from the nodes' evidence to the gateway's response. */
+#include "../test.h"
+
+#include "base/alloc.h"
+#include "gateway/loss_list.h"
+#include "node/outages.h"
+#include "protocol/loss_verdict.h"
+
+#define INSTANCE 7
+#define TTL_MS   10000
+
+/* --- Causes --- */
+
+static void lead(struct fl_outages *outages, uint64_t from_ms, uint64_t until_ms, fl_token token)
+{
+    for (uint64_t ms = from_ms; ms <= until_ms; ms += 100)
+        fl_outages_note_leader(outages, ms, token, true);
+}
+
+static struct fl_loss_line expiry(const struct fl_outages *outages, uint64_t now_ms, fl_token token,
+                                  uint64_t ttl_ms)
+{
+    struct fl_loss_line loss = {.token = token, .ttl_ms = ttl_ms};
+
+    fl_outages_judge(outages, now_ms, &loss);
+    return loss;
+}
+
+TEST(an_outage_excuses_earlier_grants_for_two_ttls)
+{
+    struct fl_outages outages = {.election_timeout_ms = 500};
+
+    lead(&outages, 1000, 2000, 1);
+    assert_true(expiry(&outages, 2000, 1, TTL_MS).is_after_restart);
+    assert_int_equal(expiry(&outages, 2000, 2, TTL_MS).cause, FL_LOSS_SILENT);
+    assert_int_equal(expiry(&outages, 2000, 2, 2000).cause, FL_LOSS_UNKNOWN);
+    assert_int_equal(expiry(&outages, 9000, 2, TTL_MS).outage_ms, 7000);
+    lead(&outages, 9000, 29000, 2);
+    assert_int_equal(expiry(&outages, 29000, 2, TTL_MS).cause, FL_LOSS_UNKNOWN);
+    assert_int_equal(expiry(&outages, 29000, 3, TTL_MS).cause, FL_LOSS_SILENT);
+    assert_int_equal(expiry(&outages, 29001, 2, TTL_MS).cause, FL_LOSS_SILENT);
+}
+
+TEST(a_node_that_has_forgotten_outages_blames_no_client)
+{
+    struct fl_outages outages = {.election_timeout_ms = 500};
+    uint64_t now_ms = 3600000;
+
+    lead(&outages, 1000, 2000, 1);
+    for (unsigned i = 0; i <= FL_OUTAGES_MAX; i++)
+        fl_outages_note_leader(&outages, now_ms += 600, 2, true);
+    assert_int_equal(expiry(&outages, now_ms, 2, 3600000).cause, FL_LOSS_UNKNOWN);
+}
+
+#define SAW(...) (&(struct fl_loss_line){.ttl_ms = TTL_MS, __VA_ARGS__})
+
+TEST(an_outage_needs_most_voters_as_witnesses_and_no_node_against_it)
+{
+    const struct fl_loss_line *cut_off = SAW(.voters = 3, .outage_ms = 60000);
+    const struct {
+        const struct fl_loss_line *other;
+        enum fl_loss_cause cause;
+    } cases[] = {
+        {SAW(.voters = 3, .outage_ms = TTL_MS), FL_LOSS_OUTAGE},
+        {SAW(.voters = 3, .is_after_restart = true), FL_LOSS_OUTAGE},
+        {SAW(.voters = 3, .outage_ms = TTL_MS - 1), FL_LOSS_UNKNOWN},
+        {SAW(.voters = 0, .outage_ms = 60000), FL_LOSS_UNKNOWN},
+        {SAW(.voters = 4, .outage_ms = 60000), FL_LOSS_UNKNOWN},
+        {SAW(.voters = 3, .cause = FL_LOSS_SILENT), FL_LOSS_SILENT},
+        {SAW(.voters = 3, .outage_ms = 70000, .cause = FL_LOSS_GAVE_UP), FL_LOSS_GAVE_UP},
+    };
+
+    assert_int_equal(fl_loss_verdict_of(&cut_off, 1).loss.cause, FL_LOSS_UNKNOWN);
+    for (size_t i = 0; i < FL_ARRAY_LEN(cases); i++) {
+        const struct fl_loss_line *records[] = {cut_off, cases[i].other, cut_off};
+
+        assert_int_equal(fl_loss_verdict_of(records, 2).loss.cause, cases[i].cause);
+        assert_int_equal(fl_loss_verdict_of(records + 1, 2).loss.cause, cases[i].cause);
+    }
+}
+
+/* --- Completeness --- */
+
+/* A story has a word for each line: b(egin), l(ost) or e(nd), and the digit of its entry, which is
+ * also its time in seconds. A line with "x" after it is damaged. "+" ends the story of a node that
+ * is up to date. */
+static void add_node(struct fl_loss_list *list, const char *story)
+{
+    struct fl_buf file = FL_BUF_INIT, answer = FL_BUF_INIT;
+    struct fl_loss_book writer, reader;
+
+    fl_loss_book_init(&writer);
+    fl_loss_book_init(&reader);
+    for (const char *at = story; (at = strpbrk(at, "ble")) != NULL; at++) {
+        struct fl_loss_line line = {.kind = *at == 'b'   ? FL_LOSS_LINE_BEGIN
+                                            : *at == 'l' ? FL_LOSS_LINE_LOST
+                                                         : FL_LOSS_LINE_END,
+                                    .place = {(uint64_t)(at[1] - '0'), (uint64_t)(at - story)},
+                                    .at_unix_ms = 1000 * (uint64_t)(at[1] - '0'),
+                                    .name = FL_STR("L")};
+        struct fl_str text = fl_loss_book_write(&writer, INSTANCE, &line);
+
+        fl_buf_put(&file, text.data, text.len);
+        file.data[file.len - 2] ^= at[2] == 'x';
+    }
+    fl_loss_book_load(&reader, INSTANCE, fl_buf_str(&file));
+    fl_loss_book_put_spans(&reader, INSTANCE, strchr(story, '+') ? FL_LOSS_PRESENT : 0, &answer);
+    fl_loss_list_add(list, fl_buf_str(&answer));
+    fl_loss_book_deinit(&writer);
+    fl_loss_book_deinit(&reader);
+    fl_buf_deinit(&file);
+    fl_buf_deinit(&answer);
+}
+
+static uint64_t complete_since_s(const char *first_node, const char *second_node)
+{
+    Fencelock__V1__ListLossesRequest request = FENCELOCK__V1__LIST_LOSSES_REQUEST__INIT;
+    struct fl_loss_list *list;
+    struct fl_arena arena;
+    uint64_t since_ms;
+
+    fl_arena_init(&arena);
+    list = fl_loss_list_new(&arena, INSTANCE, &request, FL_STR(""));
+    add_node(list, first_node);
+    add_node(list, second_node);
+    fl_loss_list_finish(list, NULL);
+    since_ms = list->response.complete_since_unix_ms;
+    fl_arena_deinit(&arena);
+    return since_ms / 1000;
+}
+
+TEST(only_a_clean_stop_without_missed_entries_leaves_no_gap)
+{
+    assert_int_equal(complete_since_s("b1 l3 e3 b3 +", ""), 1);
+    assert_int_equal(complete_since_s("b1 l3 e3 b4 +", ""), 4);
+    assert_int_equal(complete_since_s("b1 l3 b3 +", ""), 3);
+}
+
+TEST(a_damaged_line_is_a_gap)
+{
+    assert_int_equal(complete_since_s("b1 l2 l3x l5 e6 b6 +", ""), 5);
+    assert_int_equal(complete_since_s("b1 l2 l2x e2 b2 +", ""), 2);
+    assert_int_equal(complete_since_s("b1x l2 e6 b6 +", ""), 2);
+}
+
+TEST(nodes_fill_each_others_gaps)
+{
+    assert_int_equal(complete_since_s("b1 e3 b5 +", "b2 e5 b7 +"), 1);
+    assert_int_equal(complete_since_s("b1 e3 b5 +", "b2 e4 b7 +"), 5);
+}
+
+TEST(without_an_up_to_date_node_nothing_is_complete)
+{
+    assert_int_equal(complete_since_s("b1 l2", "b1 l2 e3"), 0);
+}
+
+/* --- Lines --- */
+
+TEST(a_text_cannot_forge_a_line_and_another_cluster_reads_none)
+{
+    struct fl_loss_line line = {FL_LOSS_LINE_LOST, .name = FL_STR("a\tb\nend\t%s é")};
+    struct fl_buf file = FL_BUF_INIT;
+    struct fl_str rest;
+
+    fl_loss_line_put(&file, INSTANCE, &line);
+    rest = fl_buf_str(&file);
+    assert_true(fl_loss_line_next(&rest, INSTANCE, &line));
+    assert_true(fl_str_equal(line.name, FL_STR("a?b?end?%s é")));
+    assert_int_equal(rest.len, 0);
+    rest = fl_buf_str(&file);
+    assert_false(fl_loss_line_next(&rest, INSTANCE + 1, &line));
+    fl_buf_deinit(&file);
+}
