@@ -268,7 +268,17 @@ groups:
           summary: Clients of cluster {{ $labels.job }} lose their locks
           description: >-
             {{ printf "%.0f" $value }} locks were lost in ten minutes, because the sessions of their holders expired.
-            The holders crashed, were paused, or did not reach the cluster.
+            `fencelock history --lost` says whether the holders or the cluster failed.
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#locks-were-lost
+
+      - alert: FencelockJobsStopped
+        expr: sum by (cluster, namespace, job) (increase(fencelock_locks_lost_total{cause="gave_up"}[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Clients of cluster {{ $labels.job }} stopped their work
+          description: >-
+            {{ printf "%.0f" $value }} locks were given up in ten minutes, because their holders could not renew them in time.
+            `fencelock history --lost` lists them.
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#locks-were-lost
 
       # Wait: while a node is replaced, its zone has one more.

@@ -137,6 +137,8 @@ tests:
       - {series: 'fencelock_zone_warning{job="zones", instance="1"}', values: '0x30'}
       - {series: 'fencelock_zone_warning{job="zones", instance="2"}', values: '0x10 1x20'}
       - {series: 'fencelock_holds_ended_total{job="lost", cause="expired"}', values: '0x24 20x5'}
+      - {series: 'fencelock_locks_lost_total{job="stopped", cause="gave_up"}', values: '0x24 1x5'}
+      - {series: 'fencelock_locks_lost_total{job="stuck", cause="no_progress"}', values: '0x24 1x5'}
       - {series: 'fencelock_oldest_hold_seconds{job="long", prefix="backup/"}', values: '7200+60x30'}
       - {series: 'fencelock_holds_ended_total{job="forced", cause="forced"}', values: '0x4 1x25'}
       - {series: 'fencelock_gateway_unknown_credentials_total{job="unknown"}', values: '0+6x30'}
@@ -188,6 +190,7 @@ tests:
           - {labels: '{alertname="FencelockMemoryFull", job="memory full"}', value: 1}
           - {labels: '{alertname="FencelockZones", job="zones"}', value: 1}
           - {labels: '{alertname="FencelockSessionsExpire", job="lost"}', value: 1}
+          - {labels: '{alertname="FencelockJobsStopped", job="stopped"}', value: 1}
           - {labels: '{alertname="FencelockLockHeldLong", job="long"}', value: 1}
           - {labels: '{alertname="FencelockForcedRelease", job="forced"}', value: 1}
           - {labels: '{alertname="FencelockUnknownCredentials", job="unknown"}', value: 1}
