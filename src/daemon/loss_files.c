@@ -26,7 +26,7 @@
 #define PATIENCE_US 800000
 #define POLL_US     1000
 /* A pipe must not block, and a link must not lead our lines into another file. */
-#define OPEN_FLAGS (O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC)
+#define OPEN_FLAGS (O_NONBLOCK | O_NOFOLLOW)
 
 static char newer_path[PATH_MAX], older_path[PATH_MAX];
 static struct fl_line_queue queue;
@@ -43,7 +43,7 @@ static int open_with_room(size_t len)
     if (lstat(newer_path, &status) == 0 && (uint64_t)status.st_size + len > FILE_BYTES_MAX &&
         rename(newer_path, older_path) != 0)
         return -1;
-    file = open(newer_path, O_WRONLY | O_APPEND | O_CREAT | OPEN_FLAGS, 0600);
+    file = open(newer_path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | OPEN_FLAGS, 0600);
     if (file >= 0 && fstatvfs(file, &disk) == 0 && disk.f_blocks != 0 &&
         (uint64_t)disk.f_bavail * disk.f_frsize < FREE_BYTES_MIN) {
         close(file);
@@ -101,7 +101,7 @@ struct reading {
 
 static void read_file(struct reading *reading, const char *path)
 {
-    int file = open(path, O_RDONLY | OPEN_FLAGS);
+    int file = open(path, O_RDONLY | O_CLOEXEC | OPEN_FLAGS);
     ssize_t len = file >= 0 ? read(file, reading->text + reading->len, FILE_BYTES_MAX) : 0;
 
     if (len > 0)

@@ -26,14 +26,16 @@ class MixedLosses(unittest.TestCase):
     def give_up(self, name, gateway):
         stream = Stream(self.bed, gateway)
         stream.acquire(name, 1, tier="STRICT")
-        stream.say(release={"name": name, "token": stream.hear("acquired").response.token, "request_id": 1}, give_up="UNANSWERED")
+        token = stream.hear("acquired").response.token
+        stream.say(release={"name": name, "token": token, "request_id": 1}, give_up="UNANSWERED")
         stream.hear("released")
         stream.leave()
 
     def test_an_old_leader_or_gateway_releases_a_lock_that_is_given_up(self):
         self.restart(self.old, 1)
         for leader, gateway in itertools.product([1, 2], [1, 3]):
-            wait_for(lambda to=leader: self.bed.tool("transfer-leader", "--to", str(to), check=False) and self.bed.leader() == to, "the leader")
+            wait_for(lambda to=leader: self.bed.tool("transfer-leader", "--to", str(to), check=False)
+                     and self.bed.leader() == to, "the leader")
             self.give_up(f"{leader}/{gateway}", gateway)
         listed = self.bed.json("history", "--lost", "2/", ids=[3])
         self.assertEqual([(loss["name"], loss["cause"]) for loss in listed["losses"]], [("2/3", "gave_up")])

@@ -22,14 +22,16 @@ class Causes:
 
     def job(self, name):
         script = "echo $FENCELOCK_TOKEN $FENCELOCK_SESSION; exec cat"
-        command = self.command(TOOL, "run", name, "--ttl", f"{2 * TTL_S}s", "--grace", "12s", "--timeout", "1m", "--", "sh", "-c", script)
+        command = self.command(TOOL, "run", name, "--ttl", f"{2 * TTL_S}s", "--grace", "12s", "--timeout", "1m",
+                               "--", "sh", "-c", script)
         job = self.enterContext(Server(*command, env=self.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         job.token, job.session = job.stdout.readline().split()
         return job
 
     def holder(self, name, max_hold_ms=0):
         command = self.command(f"{BUILD}/tests/cluster/plain_holder", name, 1000 * TTL_S, max_hold_ms)
-        holder = self.enterContext(Process(*command, env=self.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        holder = self.enterContext(Process(*command, env=self.environment,
+                                           stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         self.assertEqual(holder.stdout.readline(), "held\n")
         return holder
 
@@ -83,7 +85,8 @@ class Causes:
     ]
 
     def await_health(self):
-        wait_for(lambda: self.bed.tool("status", "--check", env=self.environment, check=False).returncode == 0, "a healthy cluster")
+        wait_for(lambda: self.bed.tool("status", "--check", env=self.environment, check=False).returncode == 0,
+                 "a healthy cluster")
         self.bed.converged()
 
     def check_story(self, story, cause, details):
@@ -134,7 +137,8 @@ class PartitionBehindGateway(Causes, unittest.TestCase):
 
     def setUp(self):
         self.bed = self.enterContext(Bed(nodes=5, netbox=True))
-        gateway = self.enterContext(Daemon("--gateway", "--listen", "10.99.0.6:3362", *self.bed.cluster_options(), through=self.command()))
+        gateway = self.enterContext(Daemon("--gateway", "--listen", "10.99.0.6:3362", *self.bed.cluster_options(),
+                                           through=self.command()))
         self.environment = self.bed.environment() | {"FENCELOCK_ENDPOINTS": gateway.await_ready().grpc}
 
     @contextlib.contextmanager

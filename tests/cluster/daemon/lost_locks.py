@@ -54,11 +54,13 @@ class Listing(OneNode):
         self.lose(*(f"a/{i}" for i in range(1100)))
         token = self.call("LockService/Acquire", session_id=self.hold(), name="b/1")["token"]
         self.bed.tool("force-release", "b/1", "--token", str(token), "--reason", "stuck", "--by", "bob")
-        wait_for(lambda: metrics(self.bed.http[1])['fencelock_locks_lost_total{cause="session_end"}'] == 1100, "the count")
+        wait_for(lambda: metrics(self.bed.http[1])['fencelock_locks_lost_total{cause="session_end"}'] == 1100,
+                 "the count")
         text = self.bed.tool("history", "--lost", "--since", "12h").stdout
         self.assertEqual(text.split()[:6], ["LOST", "CAUSE", "1100", "session_end", "1", "force_release"])
         self.assertIn("the newest 20 of 1101", text)
-        self.assertRegex(self.bed.tool("history", "--lost", "b/").stdout, rf"^FREED.*\n\S+Z +b/1 +{token} +worker .*by bob: stuck\nThis list")
+        self.assertRegex(self.bed.tool("history", "--lost", "b/").stdout,
+                         rf"^FREED.*\n\S+Z +b/1 +{token} +worker .*by bob: stuck\nThis list")
         listed = self.bed.json("history", "--lost", "a/*", "--max", "5000")["losses"]
         self.assertCountEqual([loss["name"] for loss in listed], [f"a/{i}" for i in range(1100)])
         self.assertEqual(self.page(prefix="a/", page_size=7)["counts"], [{"cause": "session_end", "count": 7}])
@@ -84,8 +86,10 @@ class Listing(OneNode):
         self.assertRegex(self.bed.log(1), r"lock stuck \(token \d+\) was lost after \d+ s: the client gave")
 
     def test_wrong_arguments_are_named(self):
-        for words, complaint in [("L --since 1h", "--since needs --lost"), ("--lost --ago 1h", "use --since"), ("", "NAME"),
-                                 ("--lost --since night", "--since: invalid"), ("--lost a b", "unexpected"), ("L --max 1001", "1000")]:
+        for words, complaint in [("L --since 1h", "--since needs --lost"), ("--lost --ago 1h", "use --since"),
+                                 ("", "NAME"),
+                                 ("--lost --since night", "--since: invalid"),
+                                 ("--lost a b", "unexpected"), ("L --max 1001", "1000")]:
             self.assertIn(complaint, self.bed.tool("history", *words.split(), code=64).stderr)
         for field, value in ("page_token", "7"), ("page_size", 1001), ("prefix", "a\n"):
             answer = ask_http(self.bed.http[1], "/v1/AdminService/ListLosses", {field: value})
@@ -120,7 +124,8 @@ class Files(OneNode):
 
 class Damage(OneNode):
     def test_a_damaged_file_is_a_gap_and_takes_new_lines(self):
-        for name, spoil in {"torn": lambda text: text[:text.index(b"first")], "changed": lambda text: text.replace(b"first", b"First"),
+        for name, spoil in {"torn": lambda text: text[:text.index(b"first")],
+                            "changed": lambda text: text.replace(b"first", b"First"),
                             "noise": lambda _: random.Random(1).randbytes(5 << 20)}.items():
             with self.subTest(name):
                 self.lose("first")
@@ -152,7 +157,8 @@ class Damage(OneNode):
 
     def test_a_node_starts_grants_and_stops_while_its_files_hang(self):
         self.stop()
-        with mock.patch.dict(os.environ, LD_PRELOAD="libhung_file.so", LD_LIBRARY_PATH=f"{BUILD}/tests/cluster", HUNG_FILE="/lost-locks"):
+        with mock.patch.dict(os.environ, LD_PRELOAD="libhung_file.so", LD_LIBRARY_PATH=f"{BUILD}/tests/cluster",
+                             HUNG_FILE="/lost-locks"):
             self.start()
         self.assertIn("lost-locks in time", self.bed.log(1))
         self.lose("L")
@@ -180,7 +186,8 @@ class Access(unittest.TestCase):
     def test_a_caller_sees_and_counts_only_what_it_may_read(self):
         directory = self.enterContext(tempfile.TemporaryDirectory())
         people = "ops", "team", "writer"
-        replace_file(f"{directory}/credentials", *(f"{who} sha256:{hashlib.sha256(who.encode()).hexdigest()}" for who in people))
+        replace_file(f"{directory}/credentials",
+                     *(f"{who} sha256:{hashlib.sha256(who.encode()).hexdigest()}" for who in people))
         replace_file(f"{directory}/rules", "serial 1", "ops all *", "team read a/", "writer acquire a/")
         bed = Bed(nodes=1, options=["--credentials", f"{directory}/credentials", "--rules", f"{directory}/rules"])
         bed.credential = "ops"
@@ -194,7 +201,8 @@ class Access(unittest.TestCase):
         ops.EndSession(session_id=session, reason="drained")
         self.assertEqual(len(ops.ListLosses().losses), 2)
         page = team.ListLosses(page_size=1)
-        self.assertEqual(([loss.name for loss in page.losses], page.counts[0].count, page.next_page_token), (["a/1"], 1, ""))
+        self.assertEqual(([loss.name for loss in page.losses], page.counts[0].count, page.next_page_token),
+                         (["a/1"], 1, ""))
         self.assertEqual(error_of(lambda: team.ListLosses(prefix="b/"))[1], "PERMISSION_DENIED")
         self.assertEqual(error_of(writer.ListLosses)[1], "PERMISSION_DENIED")
 

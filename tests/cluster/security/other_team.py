@@ -156,6 +156,8 @@ class OtherTeam(unittest.TestCase):
         self.queue(self.payments, BUSY, "secret-waiter")
         self.billing.Acquire(session_id=self.billing.create_session(ttl_ms=600000, client="bill/holder"), name="bill/1")
         self.queue(self.billing, "bill/1", "bill/waiter")
+        lost = self.billing.Acquire(session_id=self.billing.create_session(ttl_ms=600000), name="bill/lost").token
+        self.billing.ForceRelease(name="bill/lost", token=lost, reason="stuck")
         only_for_admins = "ListPlacedNames", "ListBusyClients"
         shown = {method.name: answer_of(self.billing, method, {})[1] for method in METHODS
                  if method.name.startswith("List") and method.name not in only_for_admins}
