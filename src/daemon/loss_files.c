@@ -76,9 +76,9 @@ static void describe_gap(uint64_t n, char out[FL_LINE_GAP_BYTES])
     snprintf(out, FL_LINE_GAP_BYTES, "%llu lines were dropped\n", (unsigned long long)n);
 }
 
-static void save_line(struct fl_str line)
+static void save_lines(struct fl_str lines)
 {
-    fl_line_queue_put(&queue, line);
+    fl_line_queue_put(&queue, lines);
 }
 
 /* fl_line_queue_flush() would wait for several seconds. */
@@ -153,7 +153,7 @@ void fl_loss_files_attach(const char *directory, struct fl_node *node)
     fl_line_queue_init(&queue, &sink);
     queue.is_torn = !is_read || reading->is_torn;
     fl_node_keep_losses(node, (struct fl_str){reading->text, is_read ? reading->len : 0},
-                        save_line);
+                        save_lines);
     fl_background_task_abandon(&reading->task);
     (void)atexit(await_writes);
 }
