@@ -116,9 +116,10 @@ static void answer_stale(struct fl_machine *m, const struct fl_command *command)
 static void release_hold(struct fl_machine *m, const struct fl_command *command, fl_handle hold)
 {
     bool was_lost = fl_claim_is_broken(m, hold);
-    fl_handle lock = fl_machine__end_holds(m, hold, FL_CAUSE_RELEASED, command);
+    fl_handle lock;
 
     FL_ASSERT(!session_of(m, hold)->is_dead);
+    lock = fl_machine__end_holds(m, hold, FL_CAUSE_RELEASED, command);
     if (was_lost)
         answer_stale(m, command);
     else

@@ -151,6 +151,33 @@ FIXTURE(begin, end)
 
 /* --- Sets --- */
 
+/* The last set spans two chunks of claims. Its release frees the chunk with its first claim. */
+TEST_WITH(thousands_of_names_in_sets_can_be_released, struct story *s)
+{
+    static const char names[] = "abcdefghijklmnopqrstuvwxyABCDEFGHIJKLMNOPQRSTUVWXY";
+    struct fl_command command = {
+        .type = FL_CMD_ACQUIRE, .session = {1, 'A'}, .name = {names, 1}, .mode = FL_MODE_SHARED};
+    struct fl_buf also = FL_BUF_INIT;
+    fl_token tokens[(1u << FL_SLAB_CHUNK_BITS) / (sizeof names - 1) + 1];
+
+    for (const char *name = names + 1; *name != '\0'; name++)
+        fl_part_put(&also, (struct fl_part){.name = {name, 1}, .mode = FL_MODE_SHARED});
+    command.terms.also = fl_buf_str(&also);
+    for (size_t i = 0; i < FL_ARRAY_LEN(tokens); i++) {
+        command.request_id = i + 1;
+        apply(s, &command);
+        assert_int_equal(s->answer.answer, FL_ANS_GRANTED);
+        tokens[i] = s->answer.token;
+    }
+    for (size_t i = 0; i < FL_ARRAY_LEN(tokens); i++)
+        apply(s, &(struct fl_command){.type = FL_CMD_RELEASE,
+                                      .session = {1, 'A'},
+                                      .name = command.name,
+                                      .token = tokens[i]});
+    assert_string_equal(state(s), "");
+    fl_buf_deinit(&also);
+}
+
 TEST_WITH(a_set_takes_its_names_in_byte_order, struct story *s)
 {
     TRY(s, 'A', "b");
