@@ -395,7 +395,7 @@ static const char *advice_for(const struct fl_error_info *error)
     if (strcmp(error->reason, "SET_SPLIT") == 0)
         return "To see which cluster grants which names, run fencelock placement show.";
     if (strcmp(error->reason, "NAME_MOVING") == 0)
-        return "To complete an interrupted move, run fencelock placement sync.";
+        return "To complete an unfinished move, run fencelock placement sync.";
     if (strcmp(error->reason, "NODE_STARTING") == 0)
         return "Try the other nodes with --endpoints. If this node logs \"is empty: waiting for a "
                "cluster\", it has no data. If you use several clusters, set `require_placement` on "

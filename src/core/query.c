@@ -73,6 +73,14 @@ bool fl_machine_has_request(const struct fl_machine *m, struct fl_session_id id,
     return session != NULL && fl_claim_find(m, session, request_id) != 0;
 }
 
+bool fl_machine_has_finished(const struct fl_machine *m, struct fl_session_id id,
+                             uint64_t request_id)
+{
+    const struct session *session = fl_session_find(m, id);
+
+    return session != NULL && fl_session_finished(session, request_id, 0) != NULL;
+}
+
 bool fl_machine_knows_id(const struct fl_machine *m, struct fl_session_id id)
 {
     return fl_session_find(m, id) != NULL;

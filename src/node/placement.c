@@ -168,6 +168,87 @@ bool fl_node__lacks_knowledge(struct fl_node *node, struct link *link,
     return true;
 }
 
+/* --- Sets whose names a move has separated ---
+ *
+ * Alice holds account/1 while account/ moves, so that name stays behind. Bob now asks for the set
+ * of account/1 and account/2. The state machine would answer SET_SPLIT, although the names will
+ * soon have one home again. Replacing that answer with NAME_MOVING is not enough: Bob would retry
+ * with the same request ID, for which the state machine remembers its refusal. So the leader
+ * answers NAME_MOVING itself, and keeps the request out of the log. */
+
+/* The name that the rest of the set waits for. Empty: the set has one home, or is split for
+ * good. */
+static struct fl_str find_straggler(const struct fl_placement *table, struct fl_str first,
+                                    struct fl_str others)
+{
+    struct fl_str straggler = {0};
+
+    for (struct fl_part part; fl_part_next(&others, &part);) {
+        if (!fl_placement_belong_together(table, first, part.name))
+            return (struct fl_str){0};
+        if (fl_placement_home(&table->now, first) != fl_placement_home(&table->now, part.name))
+            straggler = fl_placement_has_stayed(table, first) ? first : part.name;
+    }
+    return straggler;
+}
+
+/* Only the state machine can answer these. A client repeats even a cancelled request until it gets
+ * a final answer. */
+static bool continues_request(const struct fl_node *node, const struct fl_request *request)
+{
+    return request->acquire.terms.resume || fl_node__is_repeated(node, request) ||
+           fl_machine_has_finished(node->machine, request->session, request->acquire.request_id);
+}
+
+static void answer_moving(struct fl_node *node, struct pending *p, struct fl_str name)
+{
+    struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_NAME_MOVING);
+
+    fl_node__answer_about(node, p, &reply, name);
+}
+
+bool fl_node__puts_off_set(struct fl_node *node, struct link *link,
+                           const struct fl_request *request)
+{
+    const struct fl_placement *table = fl_machine_placement(node->machine);
+    struct fl_str straggler;
+
+    if (request->type != FL_REQ_ACQUIRE || table == NULL)
+        return false;
+    straggler = find_straggler(table, request->name, request->acquire.terms.also);
+    if (straggler.len == 0 || continues_request(node, request))
+        return false;
+    answer_moving(node, fl_node__pending_new(node, link, request), straggler);
+    return true;
+}
+
+/* The set entered the log before the leader had applied the table that separates its names. The
+ * refusal of a unary call is remembered only for that call, so its client may retry. On a stream
+ * the request ID is spent, and only WRONG_HOME makes a client choose a new one. */
+bool fl_node__puts_off_split(struct fl_node *node, struct pending *p,
+                             const struct fl_effect *effect)
+{
+    const struct fl_machine *m = node->machine;
+    struct fl_str away =
+        fl_machine_is_elsewhere(m, effect->name) ? effect->name : effect->other_name;
+    const struct fl_placed_cluster *home = fl_machine_home(m, away);
+
+    if (!fl_placement_belong_together(fl_machine_placement(m), effect->name, effect->other_name))
+        return false;
+    if (p->call_id != 0) {
+        answer_moving(node, p, away);
+    } else {
+        struct fl_reply reply = fl_node__reply_to(node, p, FL_ANS_WRONG_HOME);
+
+        reply.status = FL_REPLY_WRONG_HOME;
+        reply.home = (struct fl_reply_home){home->name, home->endpoints, home->url};
+        fl_node__answer(node, p, &reply);
+    }
+    return true;
+}
+
+/* --- Reading and setting the table --- */
+
 FL_SERVE(get_placement)
 {
     Fencelock__V1__GetPlacementResponse response = FENCELOCK__V1__GET_PLACEMENT_RESPONSE__INIT;

@@ -566,6 +566,19 @@ unsigned fl_placement_home(const struct fl_homes *homes, struct fl_str name)
     return cluster_at(line, fl_hash_siphash((struct fl_hash_key){0, 0}, name.data, name.len));
 }
 
+static bool share_home(struct fl_placed_lines prefixes, struct fl_str a, struct fl_str b)
+{
+    const struct fl_homes homes = {.prefixes = prefixes};
+
+    return fl_placement_home(&homes, a) == fl_placement_home(&homes, b);
+}
+
+bool fl_placement_belong_together(const struct fl_placement *p, struct fl_str a, struct fl_str b)
+{
+    return share_home(p->now.prefixes, a, b) ||
+           (fl_placement_is_moving(p) && share_home(p->next.prefixes, a, b));
+}
+
 void fl_placement_each_name(const struct fl_homes *homes,
                             void (*visit)(void *ctx, struct fl_str name, unsigned home), void *ctx)
 {

@@ -96,6 +96,8 @@ static inline bool fl_placement_is_moving(const struct fl_placement *p)
 
 /* Index of the cluster that is the home of the name. */
 unsigned fl_placement_home(const struct fl_homes *homes, struct fl_str name);
+/* Whether the prefixes give both names the same home, before or after an open move. */
+bool fl_placement_belong_together(const struct fl_placement *p, struct fl_str a, struct fl_str b);
 /* Each exact name, with its home. */
 void fl_placement_each_name(const struct fl_homes *homes,
                             void (*visit)(void *ctx, struct fl_str name, unsigned home), void *ctx);
