@@ -87,18 +87,27 @@ bool fl_machine__is_draining(const struct fl_machine *m, struct fl_str name)
            fl_placement_has_stayed(m->placed.table, name);
 }
 
-bool fl_machine_holds_up_move(const struct fl_machine *m, struct fl_str name)
+/* Whether a name that stayed may never be seen idle, because one holder follows the other. The
+ * table's floor tells whether its only holder came after the last move. */
+static bool is_in_demand(const struct fl_machine *m, struct fl_str name)
 {
+    fl_handle lock = fl_name_find(m, name), hold = lock != 0 ? fl_lock_at(m, lock)->holders : 0;
     struct fl_name_info info;
 
+    fl_machine_describe(m, name, &info);
+    return info.holders + info.waiters > 1 ||
+           (hold != 0 && fl_claim_token(m, hold) > m->placed.table->floor);
+}
+
+bool fl_machine_holds_up_move(const struct fl_machine *m, struct fl_str name)
+{
     if (m->placed.table == NULL)
         return true;
     if (fl_placement_is_moving(m->placed.table))
         return fl_machine_would_leave(m, name);
-    if (m->level < 2 || !fl_placement_has_stayed(m->placed.table, name))
-        return false;
-    fl_machine_describe(m, name, &info);
-    return info.holders + info.waiters > 1;
+    if (!fl_placement_has_stayed(m->placed.table, name))
+        return true;
+    return m->level >= 2 && is_in_demand(m, name);
 }
 
 /* A name that a waiting set has not reached counts as used, so that the set keeps one home. Beyond
