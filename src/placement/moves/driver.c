@@ -14,6 +14,9 @@
 /* Between two reads of the names in use, while a move waits for a release. */
 #define POLL_MS 100
 
+/* Of the table after a move. The next move needs the rest for its future homes. */
+#define SETTLED_BYTES_MAX (FL_PLACEMENT_BYTES_MAX / 2)
+
 /* Creates the version. The next round reads it again, since another driver may have been faster. */
 static int propose(struct driver *d, const struct fl_buf *text)
 {
@@ -24,12 +27,43 @@ static int propose(struct driver *d, const struct fl_buf *text)
     return r == FL_E_STALE ? FL_OK : r;
 }
 
-/* --- Moves --- */
+/* --- Lists of names --- */
 
 static int compare_texts(const void *a, const void *b)
 {
     return fl_str_compare(*(const struct fl_str *)a, *(const struct fl_str *)b);
 }
+
+struct names {
+    struct fl_str *items; /* owned; the texts are borrowed */
+    size_t n;
+};
+
+/* The names that fl_buf_put_str() has added to `buf`, without duplicates. */
+static struct names names_sorted(const struct fl_buf *buf)
+{
+    struct fl_reader counter = fl_reader_from(buf->data, buf->len), reader = counter;
+    struct names names = {0};
+    size_t n = 0;
+
+    for (; fl_reader_left(&counter) != 0; n++)
+        (void)fl_reader_str(&counter, SIZE_MAX);
+    names.items = fl_xcalloc(n + 1, sizeof *names.items);
+    for (size_t i = 0; i < n; i++)
+        names.items[i] = fl_reader_str(&reader, SIZE_MAX);
+    qsort(names.items, n, sizeof *names.items, compare_texts);
+    for (size_t i = 0; i < n; i++)
+        if (names.n == 0 || !fl_str_equal(names.items[i], names.items[names.n - 1]))
+            names.items[names.n++] = names.items[i];
+    return names;
+}
+
+static bool names_have(struct names names, struct fl_str name)
+{
+    return bsearch(&name, names.items, names.n, sizeof name, compare_texts) != NULL;
+}
+
+/* --- Moves --- */
 
 struct difference {
     uint32_t old_clusters, new_clusters;
@@ -70,11 +104,9 @@ static struct difference difference_of(const struct fl_placement *table)
 }
 
 /* Begins the next version. `clusters` NULL: those of the table. */
-static void begin_version(const struct driver *d, uint64_t floor, const struct fl_buf *clusters,
-                          struct fl_buf *text)
+static void begin_version(const struct fl_placement *table, uint64_t floor,
+                          const struct fl_buf *clusters, struct fl_buf *text)
 {
-    const struct fl_placement *table = d->table;
-
     fl_placement_write_head(table->id, table->version + 1,
                             floor > table->floor ? floor : table->floor, coordinator(table)->name,
                             text);
@@ -82,22 +114,6 @@ static void begin_version(const struct driver *d, uint64_t floor, const struct f
         fl_buf_put(text, clusters->data, clusters->len);
     for (unsigned i = 0; i < table->n_clusters && clusters == NULL; i++)
         fl_placement_write_cluster(&table->clusters[i], text);
-}
-
-/* Step 2. `clusters` NULL: those of the table. */
-static int start_move(struct driver *d, uint64_t floor, const struct fl_buf *clusters,
-                      const struct fl_placement *next)
-{
-    struct fl_buf text = FL_BUF_INIT;
-    int r;
-
-    FL_ASSERT(!fl_placement_is_moving(d->table));
-    begin_version(d, floor, clusters, &text);
-    fl_placement_write_homes(d->table, &text);
-    fl_placement_write_prefixes(next, &next->now, true, &text);
-    r = propose(d, &text);
-    fl_buf_deinit(&text);
-    return r;
 }
 
 /* Keeps the error that is the reason. */
@@ -110,7 +126,7 @@ static int cancel_move(struct driver *d, int reason)
 
     FL_ASSERT(reason < 0 && fl_placement_is_moving(d->table));
     memcpy(why, d->why, sizeof why);
-    begin_version(d, 0, NULL, &text);
+    begin_version(d->table, 0, NULL, &text);
     fl_placement_write_homes(d->table, &text);
     r = fl_driver__propose(d, &text);
     fl_buf_deinit(&text);
@@ -123,47 +139,133 @@ static int cancel_move(struct driver *d, int reason)
                                "%.300s. The move is unfinished, so the locks that it was moving "
                                "cannot be acquired until `fencelock placement sync` succeeds",
                                why);
+    if (reason == FL_E_TOO_BIG) /* another attempt would fail too */
+        return fl_driver__fail(d, reason, "%.300s. The move was cancelled%s", why,
+                               have_all ? "" : ": run `fencelock placement sync`");
     return fl_driver__fail(d, reason,
                            "%.300s. The move was cancelled, and no name has moved: %stry again, "
                            "with the current table (fencelock placement show)",
                            why, have_all ? "" : "run `fencelock placement sync`, then ");
 }
 
-/* Adds a `name` line for each name in `used`, which has duplicates. */
-static size_t write_stayed(const struct fl_placement *table, const struct fl_buf *used,
+/* Adds a `name` line for each name in `used` that the open move would take away. */
+static size_t write_stayed(const struct fl_placement *move, const struct fl_buf *used,
                            struct fl_buf *text)
 {
-    struct fl_reader r = fl_reader_from(used->data, used->len);
-    struct fl_str *names = fl_xalloc((used->len + 1) * sizeof *names);
-    size_t n = 0, n_written = 0;
+    struct names names = names_sorted(used);
+    size_t n_written = 0;
 
-    while (fl_reader_left(&r) != 0)
-        names[n++] = fl_reader_str(&r, SIZE_MAX);
-    qsort(names, n, sizeof *names, compare_texts);
-    for (size_t i = 0; i < n; i++) {
-        if (i != 0 && fl_str_equal(names[i], names[i - 1]))
+    for (size_t i = 0; i < names.n; i++) {
+        unsigned home = fl_placement_home(&move->now, names.items[i]);
+
+        if (home == fl_placement_home(&move->next, names.items[i]))
             continue;
-        fl_placement_write_name(
-            names[i], table->clusters[fl_placement_home(&table->now, names[i])].name, text);
+        fl_placement_write_name(names.items[i], move->clusters[home].name, text);
         n_written++;
     }
-    free(names);
+    free(names.items);
     return n_written;
 }
 
-/* FL_E_STALE: the cluster has another version by now. */
-static int list(const struct driver *d, unsigned cluster, const struct difference *difference,
-                struct fl_buf *ret_used, struct fl_buf *ret_idle, uint64_t *ret_floor)
+/* The version that ends the open move. FL_E_TOO_BIG: too many names are in use. */
+static int write_settled(const struct driver *d, const struct fl_placement *move, uint64_t floor,
+                         const struct fl_buf *used, struct fl_buf *text)
 {
-    struct fl_placed_cluster home = fl_driver__cluster(d, cluster);
+    size_t n_stayed;
+
+    begin_version(move, floor, NULL, text);
+    fl_placement_write_prefixes(move, &move->next, false, text);
+    n_stayed = write_stayed(move, used, text);
+    if (text->len <= SETTLED_BYTES_MAX)
+        return FL_OK;
+    return fl_driver__fail(
+        d, FL_E_TOO_BIG,
+        "%zu names are in use and would stay at their old cluster, counting earlier moves. That is "
+        "too many: the table has 512 KiB for them, or about 7,500 names of 60 bytes. Long-held "
+        "locks cost no writes, so leave them where they are, and move only the busy prefixes",
+        n_stayed);
+}
+
+/* FL_E_STALE: the cluster has another version by now. */
+static int list(const struct driver *d, struct fl_placed_cluster home,
+                const struct difference *difference, struct fl_buf *ret_used,
+                struct fl_buf *ret_idle, uint64_t *ret_floor)
+{
     char why[256] = "it does not answer";
     uint64_t token = 0;
-    int r = d->ops->list(d->ctx, &home, d->table->version, difference->prefixes,
-                         difference->n_prefixes, ret_used, ret_idle, &token, why);
+    int r =
+        d->ops->list(d->ctx, &home, d->table != NULL ? d->table->version : 0, difference->prefixes,
+                     difference->n_prefixes, ret_used, ret_idle, &token, why);
 
     if (token > *ret_floor)
         *ret_floor = token;
     return fl_driver__result(d, &home, r, why);
+}
+
+struct forecast {
+    struct fl_buf used;
+    struct names idle;
+};
+
+static void add_unless_idle(void *ctx, struct fl_str name, unsigned home)
+{
+    struct forecast *forecast = ctx;
+
+    (void)home;
+    if (!names_have(forecast->idle, name))
+        fl_buf_put_str(&forecast->used, name);
+}
+
+/* Rehearses steps 4 and 5 of the move that `text` would open, so that a move that is too large
+ * pauses no name. Step 5 still has the last word: more names may come into use, and nodes up to
+ * release 0.9.0 list them only during a move. */
+static int check_size(const struct driver *d, const struct fl_buf *text)
+{
+    struct fl_buf idle = FL_BUF_INIT, settled = FL_BUF_INIT;
+    struct forecast forecast = {.used = FL_BUF_INIT};
+    struct difference difference;
+    struct fl_placement *move;
+    uint64_t floor = 0;
+    int r = fl_placement_parse(fl_buf_str(text), &move, d->why);
+
+    if (r < 0)
+        return r;
+    difference = difference_of(move);
+    for (unsigned i = 0; i < move->n_clusters && r == FL_OK; i++)
+        if ((difference.old_clusters >> i & 1) != 0)
+            r = list(d, move->clusters[i], &difference, &forecast.used, &idle, &floor);
+    forecast.idle = names_sorted(&idle);
+    fl_placement_each_name(&move->now, add_unless_idle, &forecast);
+    if (r == FL_OK)
+        r = write_settled(d, move, floor, &forecast.used, &settled);
+    if (r == FL_E_TOO_BIG)
+        r = fl_driver__fail(d, r, "%.300s. The move was cancelled before it paused any name",
+                            d->why);
+    free(forecast.idle.items);
+    free(difference.prefixes);
+    free(move);
+    fl_buf_deinit(&forecast.used);
+    fl_buf_deinit(&idle);
+    fl_buf_deinit(&settled);
+    return r == FL_E_STALE ? FL_OK : r;
+}
+
+/* Step 2. `clusters` NULL: those of the table. */
+static int start_move(struct driver *d, uint64_t floor, const struct fl_buf *clusters,
+                      const struct fl_placement *next)
+{
+    struct fl_buf text = FL_BUF_INIT;
+    int r;
+
+    FL_ASSERT(!fl_placement_is_moving(d->table));
+    begin_version(d->table, floor, clusters, &text);
+    fl_placement_write_homes(d->table, &text);
+    fl_placement_write_prefixes(next, &next->now, true, &text);
+    r = next != d->table ? check_size(d, &text) : FL_OK;
+    if (r == FL_OK)
+        r = propose(d, &text);
+    fl_buf_deinit(&text);
+    return r;
 }
 
 /* Step 4. A contended name becomes idle with its next release, but only while the move is open. The
@@ -177,7 +279,7 @@ static int list_old_homes(struct driver *d, const struct difference *difference,
         fl_buf_clear(ret_used);
         for (unsigned i = 0; i < d->table->n_clusters && r == FL_OK; i++)
             if ((difference->old_clusters >> i & 1) != 0)
-                r = list(d, i, difference, ret_used, ret_idle, ret_floor);
+                r = list(d, fl_driver__cluster(d, i), difference, ret_used, ret_idle, ret_floor);
         if (r < 0 || !d->is_waiting || difference->n_prefixes != 0 || ret_idle->len != 0 ||
             ret_used->len == 0 || d->wait_ms < POLL_MS)
             return r;
@@ -192,28 +294,15 @@ static int finish_move(struct driver *d)
     struct difference difference = difference_of(d->table);
     struct fl_buf used = FL_BUF_INIT, idle = FL_BUF_INIT, text = FL_BUF_INIT;
     uint64_t floor = 0;
-    size_t n_stayed = 0;
     int r = fl_driver__copy(d, difference.old_clusters | difference.new_clusters);
 
     if (r == FL_OK)
         r = list_old_homes(d, &difference, &used, &idle, &floor);
     d->is_waiting = false;
-    if (r == FL_OK) {
-        begin_version(d, floor, NULL, &text);
-        fl_placement_write_prefixes(d->table, &d->table->next, false, &text);
-        n_stayed = write_stayed(d->table, &used, &text);
-        if (text.len > FL_PLACEMENT_BYTES_MAX / 2)
-            r = fl_driver__fail(d, FL_E_TOO_BIG,
-                                "%zu names are in use under this prefix, which is too many for one "
-                                "move: move a longer prefix, which covers fewer names",
-                                n_stayed);
-    }
+    if (r == FL_OK)
+        r = write_settled(d, d->table, floor, &used, &text);
     if (r == FL_OK) {
         r = propose(d, &text);
-        if (r == FL_OK && n_stayed != 0)
-            fl_driver__say(
-                d, "%zu names are in use and stay at their current cluster until they are released",
-                n_stayed);
         if (r == FL_OK)
             r = fl_driver__read_table(d);
         if (r == FL_OK && d->table != NULL) /* before all other requests: idle names wait for it */
@@ -295,7 +384,10 @@ static int create_table(struct driver *d)
     if (r < 0)
         return r;
     write_first(d, &found, home, &text);
-    r = fl_driver__set(d, &found.clusters[first], &text);
+    if (home >= 0)
+        r = check_size(d, &text);
+    if (r == FL_OK)
+        r = fl_driver__set(d, &found.clusters[first], &text);
     d->base = 1;
     fl_buf_deinit(&text);
     return r;
@@ -320,7 +412,7 @@ static int raise_first_floor(struct driver *d)
     }
     if (floor == d->table->floor)
         return FL_OK;
-    begin_version(d, floor, NULL, &text);
+    begin_version(d->table, floor, NULL, &text);
     fl_placement_write_homes(d->table, &text);
     r = propose(d, &text);
     fl_buf_deinit(&text);
@@ -373,10 +465,10 @@ static int approach(struct driver *d)
     if (r < 0)
         return r;
     write_clusters(d, &found, &clusters);
-    begin_version(d, found.token, &clusters, &text);
+    begin_version(d->table, found.token, &clusters, &text);
     fl_placement_write_prefixes(d->wanted, &d->wanted->now, false, &text);
     fl_placement_write_names(d->table, &text);
-    begin_version(d, found.token, NULL, &old_text);
+    begin_version(d->table, found.token, NULL, &old_text);
     fl_placement_write_homes(d->table, &old_text);
     if (fl_str_equal(fl_buf_str(&text), fl_buf_str(&old_text))) {
         d->wanted = NULL;

@@ -3,7 +3,8 @@
  * Two rules keep each name on one cluster at a time. A name in use never moves. A new home grants
  * only under a version that was created after the old home had stopped. The steps of a move:
  *
- *   1. Copy the table to all clusters. If one does not answer, nothing has changed.
+ *   1. Copy the table to all clusters, and check that it has room for the names in use. If it has
+ *      not, or a cluster does not answer, nothing has changed.
  *   2. Coordinator: next version, with the future homes. Only old homes grant.
  *   3. Copy it to the old homes. Idle names that move wait from now on; names in use stay.
  *   4. Read from each old home, at this version: the names in use, and the token counter. No other
