@@ -17,8 +17,8 @@
 #include "cli/placement/placement_file.h"
 #include "cli/placement/placement_links.h"
 
-/* How long `sync` waits for the release of contended names, unless --wait is given. */
-#define SYNC_WAIT_MS 2000
+/* How long `sync`, and a command that moves a prefix, wait for locks in use without --wait. */
+#define DEFAULT_WAIT_MS 2000
 
 /* What follows `fencelock placement`. */
 static char *const *arguments;
@@ -439,8 +439,10 @@ static int placement(struct cli_common *common, int argc, char **argv)
         verb->run != apply)
         return cli_usage_error(common,
                                "--old-ttl and --leases-ended are only for replace and apply");
-    if (task.wait_ms == UINT32_MAX)
-        task.wait_ms = verb->run == sync_all ? SYNC_WAIT_MS : 0;
+    if (task.wait_ms == UINT32_MAX) {
+        task.wait_ms = verb->run == sync_all ? DEFAULT_WAIT_MS : 0;
+        task.wait_after_move_ms = DEFAULT_WAIT_MS;
+    }
     n = argc - ++optind;
     n = n < verb->n_min ? verb->n_min : n > verb->n_max ? verb->n_max : n;
     if (!cli_check_arguments(common, argc, argv, n, verb->arguments) || !cli_connect(common, NULL))
@@ -478,8 +480,9 @@ const struct cli_command cli_placement = {
             "\n"
             "Options:\n"
             "  --wait TIME                how long to wait for busy locks to be released, so\n"
-            "                             that they can move too (default 2s for \"sync\",\n"
-            "                             otherwise 0)\n"
+            "                             that they can move too (default 2s for \"sync\"\n"
+            "                             and after a prefix has moved, otherwise 0). These\n"
+            "                             locks may admit no new holders meanwhile\n"
             "  --protection-may-differ    continue even if the cluster that takes over the\n"
             "                             locks has other access rules, allows fast locks\n"
             "                             for other names, or was restored from another\n"

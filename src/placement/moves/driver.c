@@ -17,11 +17,18 @@
 /* Of the table after a move. The next move needs the rest for its future homes. */
 #define SETTLED_BYTES_MAX (FL_PLACEMENT_BYTES_MAX / 2)
 
+static void begin_change(struct driver *d)
+{
+    d->has_changed = true;
+}
+
 /* Creates the version. The next round reads it again, since another driver may have been faster. */
 static int propose(struct driver *d, const struct fl_buf *text)
 {
-    int r = fl_driver__propose(d, text);
+    int r;
 
+    begin_change(d);
+    r = fl_driver__propose(d, text);
     if (r == FL_OK && d->base == d->table->version)
         d->base++;
     return r == FL_E_STALE ? FL_OK : r;
@@ -268,24 +275,51 @@ static int start_move(struct driver *d, uint64_t floor, const struct fl_buf *clu
     return r;
 }
 
-/* Step 4. A contended name becomes idle with its next release, but only while the move is open. The
- * first idle name ends the wait, because its clients wait for the move. */
-static int list_old_homes(struct driver *d, const struct difference *difference,
+/* Step 4. */
+static int list_old_homes(const struct driver *d, const struct difference *difference,
                           struct fl_buf *ret_used, struct fl_buf *ret_idle, uint64_t *ret_floor)
 {
-    for (;;) {
-        int r = FL_OK;
+    int r = FL_OK;
 
+    for (unsigned i = 0; i < d->table->n_clusters && r == FL_OK; i++)
+        if ((difference->old_clusters >> i & 1) != 0)
+            r = list(d, fl_driver__cluster(d, i), difference, ret_used, ret_idle, ret_floor);
+    return r;
+}
+
+static bool has_time(const struct driver *d)
+{
+    uint32_t wait_ms = d->task->wait_ms;
+
+    if (d->has_moved_prefix && wait_ms < d->task->wait_after_move_ms)
+        wait_ms = d->task->wait_after_move_ms;
+    return wait_ms - d->waited_ms >= POLL_MS;
+}
+
+/* False: the operator's time to wait is used up. */
+static bool wait_briefly(struct driver *d)
+{
+    if (!has_time(d))
+        return false;
+    d->waited_ms += POLL_MS;
+    d->ops->sleep(d->ctx, POLL_MS);
+    return true;
+}
+
+/* Step 4, for names that stayed. While the move is open they admit no new holder, so even a
+ * contended name becomes idle. The first idle name ends the wait, because its clients wait for the
+ * move. But each move waits once: among many names, some are always idle. */
+static int drain_old_homes(struct driver *d, const struct difference *difference,
+                           struct fl_buf *ret_used, struct fl_buf *ret_idle, uint64_t *ret_floor)
+{
+    int r;
+
+    (void)wait_briefly(d);
+    do {
         fl_buf_clear(ret_used);
-        for (unsigned i = 0; i < d->table->n_clusters && r == FL_OK; i++)
-            if ((difference->old_clusters >> i & 1) != 0)
-                r = list(d, fl_driver__cluster(d, i), difference, ret_used, ret_idle, ret_floor);
-        if (r < 0 || !d->is_waiting || difference->n_prefixes != 0 || ret_idle->len != 0 ||
-            ret_used->len == 0 || d->wait_ms < POLL_MS)
-            return r;
-        d->wait_ms -= POLL_MS;
-        d->ops->sleep(d->ctx, POLL_MS);
-    }
+        r = list_old_homes(d, difference, ret_used, ret_idle, ret_floor);
+    } while (r == FL_OK && ret_idle->len == 0 && ret_used->len != 0 && wait_briefly(d));
+    return r;
 }
 
 /* Steps 3 to 6, for any driver's move. */
@@ -294,9 +328,13 @@ static int finish_move(struct driver *d)
     struct difference difference = difference_of(d->table);
     struct fl_buf used = FL_BUF_INIT, idle = FL_BUF_INIT, text = FL_BUF_INIT;
     uint64_t floor = 0;
-    int r = fl_driver__copy(d, difference.old_clusters | difference.new_clusters);
+    int r;
 
-    if (r == FL_OK)
+    begin_change(d);
+    r = fl_driver__copy(d, difference.old_clusters | difference.new_clusters);
+    if (r == FL_OK && d->is_waiting && difference.n_prefixes == 0)
+        r = drain_old_homes(d, &difference, &used, &idle, &floor);
+    else if (r == FL_OK)
         r = list_old_homes(d, &difference, &used, &idle, &floor);
     d->is_waiting = false;
     if (r == FL_OK)
@@ -386,9 +424,12 @@ static int create_table(struct driver *d)
     write_first(d, &found, home, &text);
     if (home >= 0)
         r = check_size(d, &text);
-    if (r == FL_OK)
+    if (r == FL_OK) {
+        begin_change(d);
         r = fl_driver__set(d, &found.clusters[first], &text);
+    }
     d->base = 1;
+    d->has_moved_prefix = home >= 0;
     fl_buf_deinit(&text);
     return r;
 }
@@ -480,6 +521,7 @@ static int approach(struct driver *d)
             r = copy_before_change(d);
         if (r == FL_OK)
             r = is_move ? start_move(d, found.token, &clusters, d->wanted) : propose(d, &text);
+        d->has_moved_prefix |= is_move;
     }
     fl_buf_deinit(&clusters);
     fl_buf_deinit(&text);
@@ -489,33 +531,53 @@ static int approach(struct driver *d)
 
 /* --- Names that stayed --- */
 
-/* Starts a move if some are idle now, or are contended and the operator has time. */
-static int move_stayed(struct driver *d, bool *ret_started)
+/* Forgets the names in demand that have moved since they were listed. */
+static bool has_names_in_demand(struct driver *d)
+{
+    struct names names = names_sorted(&d->in_demand);
+    struct fl_buf left = FL_BUF_INIT;
+
+    for (size_t i = 0; i < names.n; i++)
+        if (fl_placement_has_stayed(d->table, names.items[i]))
+            fl_buf_put_str(&left, names.items[i]);
+    free(names.items);
+    fl_buf_deinit(&d->in_demand);
+    d->in_demand = left;
+    return left.len != 0;
+}
+
+/* Starts a move if some are idle, or are in demand and the operator has time. An open move shuts
+ * the pools that stayed, so a name with one lasting holder is only watched. */
+static int move_stayed(struct driver *d, bool *ret_continues)
 {
     struct difference stayed = {.old_clusters = fl_placement_homes_of_names(&d->table->now)};
-    struct fl_buf contended = FL_BUF_INIT, idle = FL_BUF_INIT;
+    struct fl_buf idle = FL_BUF_INIT;
     uint64_t floor = 0;
     int r;
 
-    d->is_waiting = false;
-    r = list_old_homes(d, &stayed, &contended, &idle, &floor);
-    d->is_waiting = r == FL_OK && contended.len != 0 && d->wait_ms >= POLL_MS;
-    if (d->is_waiting)
-        d->wait_ms -= POLL_MS;
-    *ret_started = d->is_waiting || (r == FL_OK && idle.len != 0);
-    if (*ret_started)
+    do
+        r = list_old_homes(d, &stayed, &d->in_demand, &idle, &floor);
+    while (r == FL_OK && !has_names_in_demand(d) && idle.len == 0 && wait_briefly(d));
+    /* Another driver, such as the timer, must not end the wait by making a version. */
+    d->is_waiting = r == FL_E_STALE ? wait_briefly(d) : r == FL_OK && has_time(d);
+    *ret_continues = d->is_waiting || (r == FL_OK && idle.len != 0);
+    if (r == FL_OK && *ret_continues)
         r = start_move(d, 0, NULL, d->table);
-    fl_buf_deinit(&contended);
     fl_buf_deinit(&idle);
     return r == FL_E_STALE ? FL_OK : r;
 }
 
 /* --- All together --- */
 
+static bool has_unwanted_cluster(const struct driver *d)
+{
+    return d->task->wanted != NULL && d->task->wanted->n_clusters < d->table->n_clusters;
+}
+
 /* One round. Sets *ret_done when nothing is left to do. */
 static int advance(struct driver *d, bool *may_move_stayed, bool *ret_done)
 {
-    bool has_started = false;
+    bool continues = false;
     int r;
 
     if (d->table == NULL && d->wanted == NULL) {
@@ -529,14 +591,14 @@ static int advance(struct driver *d, bool *may_move_stayed, bool *ret_done)
         return finish_move(d);
     if (d->wanted != NULL)
         return approach(d);
-    r = fl_driver__copy(d, UINT32_MAX);
+    r = d->has_changed ? fl_driver__copy(d, UINT32_MAX) : fl_driver__copy_to_outdated(d);
     if (r == FL_OK && *may_move_stayed && d->table->now.names.n != 0) {
-        r = move_stayed(d, &has_started);
+        r = move_stayed(d, &continues);
         *may_move_stayed = d->is_waiting;
-        if (has_started && d->base == d->table->version + 1)
+        if (continues && d->base == d->table->version + 1 && has_unwanted_cluster(d))
             d->wanted = d->task->wanted; /* it may remove the cluster that these names leave */
     }
-    *ret_done = !has_started;
+    *ret_done = !continues;
     return r;
 }
 
@@ -562,7 +624,9 @@ static int converge(struct driver *d)
     } else if (r == FL_OK && d->table != NULL && d->table->version == 1) {
         r = raise_first_floor(d);
     }
-    for (unsigned round = 0; r == FL_OK && !is_done; round = d->is_waiting ? 0 : round + 1) {
+    for (unsigned round = 0; r == FL_OK && !is_done; round++) {
+        uint32_t waited_ms = d->waited_ms;
+
         if (round == ROUNDS_MAX)
             r = fl_driver__fail(d, FL_E_BUSY,
                                 "others keep changing the placement table: try again later");
@@ -570,6 +634,8 @@ static int converge(struct driver *d)
             r = advance(d, &may_move_stayed, &is_done);
         if (r == FL_OK && !is_done)
             r = fl_driver__read_table(d);
+        if (d->waited_ms != waited_ms) /* the time to wait limits these rounds */
+            round = 0;
     }
     if (r == FL_OK && d->table != NULL && d->task->wanted != NULL)
         name_kept_clusters(d);
@@ -587,7 +653,7 @@ int fl_placement_drive(const struct fl_placement_ops *ops, void *ctx,
                            wanted != NULL ? coordinator(wanted)->endpoints : task->endpoints,
                        .wanted = wanted,
                        .base = wanted != NULL ? wanted->version : 0,
-                       .wait_ms = task->wait_ms,
+                       .in_demand = FL_BUF_INIT,
                        .why = why};
     int r;
 
@@ -599,5 +665,6 @@ int fl_placement_drive(const struct fl_placement_ops *ops, void *ctx,
         r = converge(&d);
     free(d.table);
     fl_buf_deinit(&d.text);
+    fl_buf_deinit(&d.in_demand);
     return r;
 }

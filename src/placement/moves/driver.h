@@ -92,8 +92,9 @@ struct fl_placement_task {
     /* Names of lost clusters, each with the endpoints of a restored or empty one. */
     const struct fl_placed_cluster *replacements;
     unsigned n_replacements;
-    uint64_t random;  /* for this task only; the ID of a first table */
-    uint32_t wait_ms; /* for the release of contended names that stayed */
+    uint64_t random;             /* for this task only; the ID of a first table */
+    uint32_t wait_ms;            /* for the release of names that stayed */
+    uint32_t wait_after_move_ms; /* the least such wait, if this task moves a prefix */
 
     /* What the operator vouches for. */
     bool is_old_stopped; /* silent endpoints of a lost cluster have no running node */

@@ -17,8 +17,12 @@ struct driver {
     struct fl_str coordinator_at; /* the endpoints at which the coordinator has answered */
     struct fl_placement *table;   /* the coordinator's table, owned; NULL if there is none yet */
     struct fl_buf text;           /* of `table` */
-    uint32_t wait_ms;             /* what is left of the task's time to wait */
+    bool has_changed;             /* this run has begun to change the table */
+    bool has_moved_prefix;        /* or has begun to */
+    uint32_t waited_ms;           /* for the release of names that stayed */
     bool is_waiting;              /* the open move waits for a release */
+    /* Names that stayed, and that only an open move makes idle; by fl_buf_put_str(). */
+    struct fl_buf in_demand;
     char *why;
 };
 
@@ -56,6 +60,8 @@ int fl_driver__read_table(struct driver *d);
 int fl_driver__propose(const struct driver *d, const struct fl_buf *text);
 /* To all clusters in `mask`, also after an error. FL_E_EXISTS: the coordinator was replaced. */
 int fl_driver__copy(const struct driver *d, uint32_t mask);
+/* The same, to the clusters that lack the table. The others get no log entry and no audit line. */
+int fl_driver__copy_to_outdated(const struct driver *d);
 
 /* --- guard.c: checks that change nothing --- */
 

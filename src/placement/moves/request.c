@@ -192,7 +192,35 @@ int fl_driver__propose(const struct driver *d, const struct fl_buf *text)
     return store(d, d->table->coordinator, text);
 }
 
-int fl_driver__copy(const struct driver *d, uint32_t mask)
+/* Only an administrator sees all names that stayed. Anybody else must get an error, and not a run
+ * that finds nothing to do. This read needs the same right as a change. */
+static int check_right(const struct driver *d, const struct fl_placed_cluster *cluster)
+{
+    struct fl_buf names = FL_BUF_INIT;
+    char why[256] = "it does not answer";
+    uint64_t token;
+    int r = d->ops->list(d->ctx, cluster, d->table->version, NULL, 0, &names, &names, &token, why);
+
+    fl_buf_deinit(&names);
+    return fl_driver__result(d, cluster, r, why);
+}
+
+static int store_if_outdated(const struct driver *d, unsigned index, const struct fl_buf *text)
+{
+    const struct fl_placed_cluster *cluster = &d->table->clusters[index];
+    struct cluster_state state;
+    int r = fl_driver__get(d, cluster, &state);
+    bool is_current = state.table != NULL && state.table->id == d->table->id &&
+                      state.version == d->table->version;
+
+    free(state.table);
+    if (r < 0)
+        return r;
+    return is_current ? check_right(d, cluster) : store(d, index, text);
+}
+
+static int copy_with(const struct driver *d, uint32_t mask,
+                     int (*send)(const struct driver *d, unsigned index, const struct fl_buf *text))
 {
     char later_why[FL_PLACEMENT_WHY_BYTES];
     struct driver copier = *d;
@@ -200,11 +228,21 @@ int fl_driver__copy(const struct driver *d, uint32_t mask)
 
     copier.why = later_why;
     for (unsigned i = 0; i < d->table->n_clusters && result != FL_E_EXISTS; i++) {
-        int r = (mask >> i & 1) != 0 && i != d->table->coordinator ? store(&copier, i, &d->text)
-                                                                   : FL_OK;
+        int r =
+            (mask >> i & 1) != 0 && i != d->table->coordinator ? send(&copier, i, &d->text) : FL_OK;
 
         if (r < 0 && r != FL_E_STALE)
             result = fl_driver__fail(d, r, "%s", later_why);
     }
     return result;
+}
+
+int fl_driver__copy(const struct driver *d, uint32_t mask)
+{
+    return copy_with(d, mask, store);
+}
+
+int fl_driver__copy_to_outdated(const struct driver *d)
+{
+    return copy_with(d, UINT32_MAX, store_if_outdated);
 }
