@@ -34,6 +34,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'placement/placement.c',
     'placement/placement_file.c',
     'placement/placement_links.c',
+    'placement/stayed.c',
     'run/acquire.c',
     'run/descendants.c',
     'run/exit_watch.c',

@@ -16,6 +16,7 @@
 #include "cli/cli.h"
 #include "cli/placement/placement_file.h"
 #include "cli/placement/placement_links.h"
+#include "cli/placement/stayed.h"
 
 /* How long `sync`, and a command that moves a prefix, wait for locks in use without --wait. */
 #define DEFAULT_WAIT_MS 2000
@@ -124,23 +125,16 @@ static json_t *read_versions(const struct cli_common *common, const struct fl_pl
     return array;
 }
 
-/* The clusters in the table that `cluster` has. NULL: none. */
-static json_t *read_clusters(const struct cli_common *common,
-                             const struct fl_placed_cluster *cluster)
+json_t *cli_placement_clusters(const struct cli_common *common)
 {
     char why[256];
     struct fl_placement *table;
     json_t *clusters = NULL;
 
-    if (read_copy(common, cluster, &table, NULL, why) == FL_OK && table != NULL)
+    if (read_copy(common, &of_command_line, &table, NULL, why) == FL_OK && table != NULL)
         clusters = read_versions(common, table);
     free(table);
     return clusters;
-}
-
-json_t *cli_placement_clusters(const struct cli_common *common)
-{
-    return read_clusters(common, &of_command_line);
 }
 
 void cli_print_clusters(const json_t *clusters)
@@ -178,13 +172,28 @@ void cli_print_clusters(const json_t *clusters)
 
 /* ---- Commands ---- */
 
-static void print_result(const struct cli_common *common, json_t *clusters)
+/* Reports on the table that `asked` has. */
+static void print_result(const struct cli_common *common, const struct fl_placed_cluster *asked,
+                         bool with_stayed)
 {
-    if (common->json)
-        cli_print_json(json_pack("{s:O*}", "clusters", clusters));
-    else if (clusters != NULL)
+    json_t *clusters = NULL, *stayed = NULL;
+    struct fl_placement *table;
+    char why[256];
+
+    if (read_copy(common, asked, &table, NULL, why) == FL_OK && table != NULL) {
+        clusters = read_versions(common, table);
+        stayed = with_stayed ? cli_stayed_read(common, table) : NULL;
+    }
+    if (common->json) {
+        cli_print_json(json_pack("{s:O*, s:O*}", "clusters", clusters, "stayed", stayed));
+    } else if (clusters != NULL) {
+        if (stayed != NULL)
+            cli_stayed_print(stayed);
         cli_print_clusters(clusters);
+    }
     json_decref(clusters);
+    json_decref(stayed);
+    free(table);
 }
 
 /* Frees `wanted`, which may be NULL. */
@@ -200,7 +209,7 @@ static int apply_table(const struct cli_common *common, struct fl_placement_task
         asked.endpoints = wanted->clusters[wanted->coordinator].endpoints;
     /* The coordinator may have the new table when another cluster does not answer. */
     if (!is_quiet && (code == 0 || (code == CLI_EXIT_UNREACHABLE && !common->json)))
-        print_result(common, read_clusters(common, &asked));
+        print_result(common, &asked, code == 0);
     free(wanted);
     return code;
 }
@@ -296,7 +305,7 @@ static int replace(struct cli_common *common, struct fl_placement_task *task, ch
     for (size_t i = 0; i < task->n_replacements; i++)
         free(endpoints[i]);
     if (code == 0)
-        print_result(common, cli_placement_clusters(common));
+        print_result(common, &of_command_line, false);
     return code;
 }
 
