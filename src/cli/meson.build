@@ -31,6 +31,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'kubernetes/kube_volumes.c',
     'kubernetes/kube_zones.c',
     'kubernetes/kubernetes.c',
+    'placement/interruption.c',
     'placement/placement.c',
     'placement/placement_file.c',
     'placement/placement_links.c',

@@ -14,6 +14,7 @@
 #include "base/str.h"
 #include "base/value.h"
 #include "cli/cli.h"
+#include "cli/placement/interruption.h"
 #include "cli/placement/placement_file.h"
 #include "cli/placement/placement_links.h"
 #include "cli/placement/stayed.h"
@@ -43,13 +44,16 @@ static int drive(const struct cli_common *common, struct fl_placement_task *task
 {
     struct cli_links links = {.common = common};
     char why[FL_PLACEMENT_WHY_BYTES] = "";
-    int r;
+    int r, code;
 
     if (getrandom(&task->random, sizeof task->random, 0) != (ssize_t)sizeof task->random)
         return cli_error("cannot create an ID: %s", strerror(errno));
+    cli_interruption_begin(task);
     r = fl_placement_drive(&cli_placement_ops, &links, task, why);
     cli_links_deinit(&links);
-    return r < 0 ? report(common, r, why) : 0;
+    code = r < 0 ? report(common, r, why) : 0;
+    cli_interruption_end(r == FL_OK);
+    return code;
 }
 
 /* ---- Reading the table ---- */

@@ -1,14 +1,15 @@
 #include "cli/placement/placement_links.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/process.h"
 #include "base/value.h"
 
 /* One endpoint of a cluster is enough for a request: a node that is down costs only this time. */
@@ -140,7 +141,7 @@ static void greet_site(struct cli_site *site, uint32_t timeout_ms)
     for (struct probe *probe = site->probes; probe != site->probes + site->n; probe++) {
         probe->timeout_ms = timeout_ms;
         probe->has_thread =
-            probe->instance == 0 && pthread_create(&probe->thread, NULL, run_probe, probe) == 0;
+            probe->instance == 0 && fl_thread_start(&probe->thread, run_probe, probe) == FL_OK;
     }
     for (size_t i = 0; i < site->n; i++) {
         struct probe *probe = &site->probes[i];
@@ -406,9 +407,11 @@ static uint64_t wall_ms(void *ctx)
 static void sleep_ms(void *ctx, uint32_t ms)
 {
     const struct cli_links *links = ctx;
+    struct timespec left = {ms / 1000, (long)(ms % 1000) * 1000000};
 
     fl_output_flush();
-    (void)poll(NULL, 0, (int)ms);
+    while (nanosleep(&left, &left) != 0 && errno == EINTR)
+        continue; /* a shorter wait for old locks could give a lock two holders */
     for (struct cli_site *site = links->sites; site != NULL; site = site->next)
         site->greeted_ms = 0; /* silent endpoints may answer by now */
 }

@@ -20,6 +20,13 @@
 static void begin_change(struct driver *d)
 {
     d->has_changed = true;
+    if (d->task->on_change != NULL)
+        d->task->on_change();
+}
+
+static bool is_interrupted(const struct driver *d)
+{
+    return d->task->is_interrupted != NULL && d->task->is_interrupted();
 }
 
 /* Creates the version. The next round reads it again, since another driver may have been faster. */
@@ -293,7 +300,7 @@ static bool has_time(const struct driver *d)
 
     if (d->has_moved_prefix && wait_ms < d->task->wait_after_move_ms)
         wait_ms = d->task->wait_after_move_ms;
-    return wait_ms - d->waited_ms >= POLL_MS;
+    return wait_ms - d->waited_ms >= POLL_MS && !is_interrupted(d);
 }
 
 /* False: the operator's time to wait is used up. */
@@ -560,7 +567,7 @@ static int move_stayed(struct driver *d, bool *ret_continues)
     while (r == FL_OK && !has_names_in_demand(d) && idle.len == 0 && wait_briefly(d));
     /* Another driver, such as the timer, must not end the wait by making a version. */
     d->is_waiting = r == FL_E_STALE ? wait_briefly(d) : r == FL_OK && has_time(d);
-    *ret_continues = d->is_waiting || (r == FL_OK && idle.len != 0);
+    *ret_continues = d->is_waiting || (r == FL_OK && idle.len != 0 && !is_interrupted(d));
     if (r == FL_OK && *ret_continues)
         r = start_move(d, 0, NULL, d->table);
     fl_buf_deinit(&idle);
@@ -589,10 +596,10 @@ static int advance(struct driver *d, bool *may_move_stayed, bool *ret_done)
         return create_table(d);
     if (fl_placement_is_moving(d->table))
         return finish_move(d);
-    if (d->wanted != NULL)
+    if (d->wanted != NULL && !is_interrupted(d))
         return approach(d);
     r = d->has_changed ? fl_driver__copy(d, UINT32_MAX) : fl_driver__copy_to_outdated(d);
-    if (r == FL_OK && *may_move_stayed && d->table->now.names.n != 0) {
+    if (r == FL_OK && *may_move_stayed && d->table->now.names.n != 0 && !is_interrupted(d)) {
         r = move_stayed(d, &continues);
         *may_move_stayed = d->is_waiting;
         if (continues && d->base == d->table->version + 1 && has_unwanted_cluster(d))
@@ -637,7 +644,7 @@ static int converge(struct driver *d)
         if (d->waited_ms != waited_ms) /* the time to wait limits these rounds */
             round = 0;
     }
-    if (r == FL_OK && d->table != NULL && d->task->wanted != NULL)
+    if (r == FL_OK && d->table != NULL && d->task->wanted != NULL && d->wanted == NULL)
         name_kept_clusters(d);
     return r;
 }

@@ -73,8 +73,8 @@ struct fl_placement_ops {
     /* Asks each endpoint, also of a cluster without a leader. Returns their number. The greetings
      * are valid until the next request. */
     size_t (*greet)(void *ctx, struct fl_str endpoints, const struct fl_greeting **ret_greetings);
-    uint64_t (*wall_ms)(void *ctx); /* since 1970 */
-    void (*sleep)(void *ctx, uint32_t ms);
+    uint64_t (*wall_ms)(void *ctx);        /* since 1970 */
+    void (*sleep)(void *ctx, uint32_t ms); /* never returns early, even after a signal */
     /* One line for the operator about something that was done. */
     void (*say)(void *ctx, const char *text);
     /* Called only if fl_placement_is_large(). Fails if the cluster cannot store such a table. */
@@ -95,6 +95,13 @@ struct fl_placement_task {
     uint64_t random;             /* for this task only; the ID of a first table */
     uint32_t wait_ms;            /* for the release of names that stayed */
     uint32_t wait_after_move_ms; /* the least such wait, if this task moves a prefix */
+
+    /* Either may be NULL. From the first call of `on_change`, an exit could leave a move open. The
+     * caller should then answer `is_interrupted` with true instead: the driver stops waiting,
+     * finishes the open move and starts no other. The replacement of a cluster calls neither,
+     * because nothing may shorten its wait for old locks. */
+    void (*on_change)(void);
+    bool (*is_interrupted)(void);
 
     /* What the operator vouches for. */
     bool is_old_stopped; /* silent endpoints of a lost cluster have no running node */
