@@ -382,6 +382,7 @@ struct run {
     uint64_t wall_ms;
     uint32_t *world;     /* the clusters that answer then; NULL: none does */
     struct request next; /* after these answers */
+    bool is_settled;     /* the coordinator has answered with a table that has no open move */
 };
 
 static struct answer serve(uint32_t world[CLUSTERS], const struct request *request)
@@ -433,6 +434,8 @@ static int get(void *ctx, const struct fl_placed_cluster *cluster,
         ret_copy->instance = answer.instance;
         ret_copy->token = answer.token;
         ret_copy->version_min = answer.version_min;
+        if (cluster->endpoints.data[1] == '0')
+            ((struct run *)ctx)->is_settled = answer.table != 0 && !tables[answer.table].is_moving;
     }
     return answer.code;
 }
@@ -453,9 +456,14 @@ static int list(void *ctx, const struct fl_placed_cluster *cluster, uint64_t ver
                 const struct fl_str *prefixes, size_t n_prefixes, struct fl_buf *ret_used,
                 struct fl_buf *ret_idle, uint64_t *ret_token, char *why)
 {
-    struct answer answer = ask(ctx, LIST, cluster, version * 2 + (n_prefixes != 0));
+    bool checks_size = n_prefixes != 0 && ((const struct run *)ctx)->is_settled;
+    bool checks_right = ret_used == ret_idle;
+    struct answer answer = {.code = FL_OK};
 
     (void)prefixes, (void)why; /* there is only "*" */
+    /* These checks always pass here, so their requests would only multiply the states. */
+    if (!checks_size && !checks_right)
+        answer = ask(ctx, LIST, cluster, version * 2 + (n_prefixes != 0));
     if ((answer.names & USED) != 0)
         fl_buf_put_str(ret_used, NAME);
     if ((answer.names & IDLE) != 0)
@@ -570,7 +578,8 @@ static uint32_t add_driver(const struct driver *new_driver)
 
 /* Leaves out what the driver does not use, so that fewer of its states differ: tokens, unless it
  * replaces a cluster; and the texts of the tables that it reads after the first one and before it
- * changes anything, since it only compares their IDs. */
+ * changes anything, since a move only compares their IDs, and a sync asks only whether they
+ * differ. */
 static void reduce(const struct driver *driver, struct answer *answer)
 {
     uint32_t first = 0;
@@ -584,7 +593,7 @@ static void reduce(const struct driver *driver, struct answer *answer)
     for (const struct driver *at = driver; at->parent != 0; at = &drivers[at->parent])
         first = at->answer.table;
     if (first != 0 && answer->table != 0 && !driver->has_set)
-        answer->table = first;
+        answer->table = driver->plan.type == MOVE || answer->table == first ? first : 0;
 }
 
 static uint32_t continue_driver(uint32_t number, struct answer answer)
