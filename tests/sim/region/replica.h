@@ -170,6 +170,10 @@ struct replica {
     struct replica_beat {
         uint64_t link, tag, received_us, session, round;
     } beats[REPLICA_BEATS]; /* arrival of heartbeats, by tag */
+    struct replica_set {
+        uint64_t link, tag;
+        unsigned names;    /* bit i for wish_name(i) */
+    } sets[REPLICA_BEATS]; /* requests for sets, by tag */
     struct replica_counts counts;
 };
 

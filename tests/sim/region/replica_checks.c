@@ -8,6 +8,8 @@
 #include "raft/message.h"
 #include "replica.h"
 #include "rights.h"
+#include "tables.h"
+#include "wish.h"
 
 typedef unsigned long long ull;
 
@@ -325,14 +327,37 @@ void replica__check_proposal(struct replica *r, const void *data, size_t len, ui
     fl_batch_deinit(&batch);
 }
 
-/* The node reads the heartbeat now. */
+static void note_set(struct replica *r, uint64_t link, const struct fl_request *request)
+{
+    struct replica_set *set = &r->sets[request->tag % REPLICA_BEATS];
+    struct fl_str others = request->acquire.terms.also;
+
+    *set = (struct replica_set){link, request->tag, 1u << wish_number(request->name.data)};
+    for (struct fl_part part; fl_part_next(&others, &part);)
+        set->names |= 1u << wish_number(part.name.data);
+}
+
+static void check_split(struct replica *r, uint64_t link, const struct fl_reply *reply)
+{
+    const struct replica_set *set = &r->sets[reply->tag % REPLICA_BEATS];
+
+    if (set->link == link && set->tag == reply->tag &&
+        tables_give_one_home(fl_machine_placement(fl_node_machine(r->node)), set->names))
+        timeline_fail(r->process.time, "P10: SET_SPLIT for a set whose prefixes have one home");
+}
+
+/* The node reads the request now. */
 void replica__note_request(struct replica *r, uint64_t link, const void *data, size_t len)
 {
     struct fl_request request;
     struct replica_heard *heard;
     uint64_t now_ms = process_now_ms(&r->process);
 
-    if (fl_request_decode(data, len, &request) != FL_OK || request.type != FL_REQ_KEEP_ALIVE)
+    if (fl_request_decode(data, len, &request) != FL_OK)
+        return;
+    if (request.type == FL_REQ_ACQUIRE && request.acquire.terms.also.len != 0)
+        note_set(r, link, &request);
+    if (request.type != FL_REQ_KEEP_ALIVE)
         return;
     r->beats[request.tag % REPLICA_BEATS] = (struct replica_beat){
         link, request.tag, r->process.time->now_us, request.session.low, r->last_round + 1};
@@ -413,5 +438,7 @@ void replica__check_frame(struct replica *r, uint64_t link, const uint8_t *data,
     if (reply.request_type == FL_REQ_KEEP_ALIVE && reply.status == FL_REPLY_ANSWER &&
         reply.answer == FL_ANS_OK)
         check_acknowledgement(r, link, &reply);
+    if (reply.status == FL_REPLY_ANSWER && reply.answer == FL_ANS_SET_SPLIT)
+        check_split(r, link, &reply);
     fl_reply_deinit(&reply);
 }

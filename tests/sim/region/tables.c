@@ -57,6 +57,17 @@ bool tables_may_grant(const struct truth *t, unsigned number)
     return !fl_machine_would_leave(t->machine, name) || !fl_name_is_free(&info);
 }
 
+bool tables_give_one_home(const struct fl_placement *table, unsigned names)
+{
+    const struct fl_homes by_prefix = {.prefixes = table->now.prefixes};
+    uint32_t homes = 0;
+
+    for (unsigned i = 0; i < CHECKER_NAMES_MAX; i++)
+        if ((names >> i & 1) != 0)
+            homes |= UINT32_C(1) << fl_placement_home(&by_prefix, fl_str_from(wish_name(i)));
+    return (homes & (homes - 1)) == 0;
+}
+
 static void check_homes(struct checker *j)
 {
     for (unsigned name = 0; name < CHECKER_NAMES_MAX; name++) {
