@@ -181,6 +181,8 @@ foreach name, spec : {
     'forged_histories_porcupine': [[files('torture/forged_test.py'), 'Porcupine'], 10, [], 'long'],
     'placement_procedures': [[files('placement/placement_procedures.py'), 'Procedures'], 80, [], []],
     'placement_procedures_long': [files('placement/placement_procedures.py'), 300, [], 'long'],
+    'busy_moves': [[files('placement/busy_moves.py'), 'Sets', 'Stayed', 'Signals', 'Refusals'], 15, [], []],
+    'interrupted_replacements': [[files('placement/busy_moves.py'), 'Replacements'], 30, [], 'long'],
     'gateway_fast_tier': [files('gateway/fast_tier.py'), 10, [], []],
     'floods': [files('gateway/floods.py'), 40, bench_programs, 'long'],
     'small_servers': [files('daemon/small_servers.py'), 300, bench_programs, 'long'],

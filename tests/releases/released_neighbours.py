@@ -1,10 +1,11 @@
-"""Clusters of different releases tell each other whether they were replaced."""
+"""Clusters of different releases tell each other whether they were replaced, and names move between them."""
 import os
+import shlex
 import unittest
 
 from cluster.placement.placement_procedures import Operator, token
 from releases import released
-from rig import Bed, wait_for
+from rig import PATIENCE, TOOL, Bed, wait_for
 
 REPLACED = "was replaced or removed"
 
@@ -34,6 +35,29 @@ class Neighbours(Operator):
 
     def test_the_last_release_asks_this_one(self) -> None:
         self.confirm_and_replace(asked=None, asking=released.last())
+
+    def move_there_and_back(self, eu: str | None, us: str | None) -> None:
+        first, _ = self.start_release("eu", eu), self.start_release("us", us)
+        self.create()
+        tokens = []
+        for tool in map(shlex.quote, (TOOL, os.path.join(released.build(released.last()), "bin/fencelock"))):
+            for home in "us", "eu":
+                holder = self.hold(first, "job/held")
+                tokens.append(int(holder.stdout.readline()))
+                self.do(f"{tool} placement move job/ {home}")
+                self.assertIn("\nname job/held ", self.do(f"{tool} placement show"))
+                tokens.append(token(first, "job/idle"))
+                holder.communicate("\n", timeout=PATIENCE)
+                self.do(f"{tool} placement sync --wait 0")
+                self.assertFalse(self.beds[home].lock(1).Describe(name="job/held").held)  # or WRONG_HOME
+                self.do(f"{tool} run job/held --also job/idle --wait 1m -- true")
+        self.assertEqual(tokens, sorted(set(tokens)))
+
+    def test_either_cli_moves_names_with_a_coordinator_of_the_last_release(self) -> None:
+        self.move_there_and_back(eu=released.last(), us=None)
+
+    def test_either_cli_moves_names_with_a_coordinator_of_this_release(self) -> None:
+        self.move_there_and_back(eu=None, us=released.last())
 
 
 if __name__ == "__main__":
