@@ -9,8 +9,8 @@ import sys
 from rig import stolen_seconds
 
 from . import BRIEF_S, SCENARIOS, TTL_MS
-from . import (builds, deployment, latency, overload, redis_size, region, scale, small_nodes, stalls,  # noqa: F401
-               state, storm, teams)
+from . import (builds, deployment, latency, overload, redis_size, region, scale, small_nodes, split,  # noqa: F401
+               stalls, state, storm, teams)
 from .command import prepare_process, within
 from .library import NO_RELEASE
 
@@ -27,6 +27,7 @@ COUNTS = {
     "healthy": (1, 10, "other sessions, which must survive"),
     "waiters": (0, 200, "for one lock"),
     "locks": (1, 2000, "that are held"),
+    "moves": (1, 2, "of the busy prefix"),
     "rate": (1, 100, "acquires a second by other clients"),
     "ttl-ms": (1000, TTL_MS, "of the sessions"),
     "times": (1, 2, "a flood has this many times the peak rate"),

@@ -12,6 +12,7 @@ foreach name, arguments : {
     'scale_mass_expiry': ['mass-expiry', '--sessions', '1000', '--connections', '50', '--healthy', '100'],
     'overload_flood': ['flood', '--times', '3', '--rounds', '1', overload],
     'scale_small_nodes': ['small-nodes', '--brief', '--against=none', '--parts=restart,crowd'],
+    'scale_split': ['split', '--brief'],
     'overload_hot': ['hot', overload],
 }
     test(name, bench_run, args: arguments, env: rig_environment,
