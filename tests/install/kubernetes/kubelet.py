@@ -101,7 +101,8 @@ class Pod(threading.Thread):
         if "persistentVolumeClaim" in volume:
             return self.kubelet.bind(volume["persistentVolumeClaim"]["claimName"])
         directory = self.kubelet.writable(self.dir / volume["name"])
-        for source in volume.get("projected", {}).get("sources") or []:
+        secret = [{"secret": {"name": volume["secret"]["secretName"]}}] if "secret" in volume else []
+        for source in volume.get("projected", {}).get("sources") or secret:
             files = self.files_of(source)
             if files is None:
                 return None

@@ -19,7 +19,7 @@ from argo_cd import Application
 from control_plane import API_NAME, ControlPlane, from_conda, programs
 from kubelet import MACHINE_GRACE_SECONDS, Kubelet
 from releases import released
-from rig import BIN, PATIENCE, ROOT, TOOL, Process, at_once, environment, run, tool, wait_for
+from rig import BIN, PATIENCE, ROOT, TOOL, Daemon, Process, at_once, environment, free_address, run, tool, wait_for
 
 CHART = "packaging/kubernetes/fencelock"
 RELEASES = released.commits(since="4a3fb76")  # the first with a chart
@@ -274,6 +274,32 @@ class Changes(Release):
         self.assertIn("FENCELOCK_TOKEN=", printed_by("alone"))
         self.tool("acquire", "payout/report", "--lease", "1h", "--hold-session", self.dir / "lease")
         self.assertNotIn("FENCELOCK_TOKEN=", printed_by("overlapping"))
+
+    def test_the_cron_job_that_moves_names(self):
+        def has_stayed():
+            return "\nname held first" in self.tool("placement", "show")
+        self.secure()
+        self.upgrade()
+        self.client["CREDENTIAL_FILE"] = self.dir / "ops"
+        peer = free_address()
+        second = self.enterContext(Daemon(
+            "--node-id=1", "--dir=second", "--bootstrap", f"--listen={free_address()}", f"--peer-listen={peer}",
+            f"--peer=1={peer}", "--peer-name=1=fencelock", "--rules=rules", "--credentials=credentials",
+            "--tls-ca=certs/ca.crt", "--tls-cert=certs/fencelock.crt", "--tls-key=certs/fencelock.key",
+            cwd=self.dir)).await_ready()
+        self.hold()
+        (self.dir / "table").write_text(f"version 0\ncoordinator first\ncluster first {self.client['ENDPOINTS']}\n"
+                                        f"cluster second {second.grpc}\nprefix * second\n")
+        self.tool("placement", "apply", self.dir / "table")
+        self.holder.stdin.close()
+        self.holder.wait(PATIENCE)
+        self.assertTrue(has_stayed())
+        cron_job = from_page("kubernetes", r"(?s)```yaml\n(apiVersion: batch/v1.*?)```")
+        self.create_tls_secret("fencelock-tls", "fencelock")
+        self.kubectl("apply", "-f", "-", input=re.sub("image: .*", "image: fencelock:new", cron_job))
+        self.kubectl("create", "job", "now", "--from=cronjob/placement-sync")
+        self.assertTrue(self.await_job("now"), self.kubelet.logs())
+        self.assertFalse(has_stayed())
 
     def test_larger_volumes(self):
         self.upgrade()
