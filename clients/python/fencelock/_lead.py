@@ -209,6 +209,12 @@ class _TaskTerm(_Term):
             self.has_begun = True
             hold.check()
             _finished(self._work, await self._work(hold))
+        except asyncio.CancelledError as error:
+            if self._cancels:
+                raise
+            # Passed on, it would look like the caller's own cancellation, and end the candidate in silence.
+            self.work_error = RuntimeError(f"the work of {self._name} raised CancelledError, but was not told to stop")
+            self.work_error.__cause__ = error
         except Exception as error:
             self.work_error = error
         finally:

@@ -87,6 +87,16 @@ class Lead(Case):
             self.assertTrue(asyncio.run(main()))
         self.assertIn("the clean-up has failed", str(logs.output))
 
+    def test_the_cancellation_of_a_child_is_an_error_of_the_work(self):
+        async def work(_lock):
+            child = asyncio.create_task(asyncio.sleep(600))
+            child.cancel()
+            await child
+
+        with self.assertRaisesRegex(RuntimeError, "was not told to stop"):
+            asyncio.run(self.connect(fencelock.aio.Client).lead(self.name, work))
+        self.assertEqual(self.tokens(), [])
+
     def test_a_standby_refuses_work_that_could_never_run(self):
         async def coroutine(_lock, _stop):
             pass
