@@ -611,12 +611,17 @@ static int advance(struct driver *d, bool *may_move_stayed, bool *ret_done)
 
 static void name_kept_clusters(const struct driver *d)
 {
+    uint32_t homes = fl_placement_homes_of_prefix(&d->table->now, FL_STR(""));
+
     for (unsigned i = 0; i < d->table->n_clusters; i++)
         if (fl_placement_find_name(d->task->wanted, d->table->clusters[i].name) < 0)
-            fl_driver__say(d,
-                           "Cluster %.*s stays in the table, because it still has locks in use: "
-                           "keep it running, and remove it once those locks are released.",
-                           FL_STR_ARGS(d->table->clusters[i].name));
+            fl_driver__say(d, "Cluster %.*s stays in the table, because %s.",
+                           FL_STR_ARGS(d->table->clusters[i].name),
+                           (homes >> i & 1) != 0
+                               ? "it still has locks in use: keep it running, and remove it once "
+                                 "those locks are released"
+                               : "another command changed the table meanwhile: remove it from the "
+                                 "current table (fencelock placement show)");
 }
 
 static int converge(struct driver *d)
