@@ -196,8 +196,10 @@ static void explain_refusal(struct fl_outcome *outcome, const struct fl_reply *r
     case FL_REASON_BAD_ARGUMENT:
         if (fl_str_equal(field, FL_STR("call"))) /* its "this node" is not the endpoint */
             fl_outcome_set_text(outcome, reason,
-                                "the leader runs an older release that does not support this call "
-                                "or one of its options: upgrade all nodes first");
+                                "%s runs an older release that does not support this call "
+                                "or one of its options: upgrade all nodes first",
+                                reply->request_type == FL_REQ_LIST_LOSSES ? "that node"
+                                                                          : "the leader");
         else if (reply->request_type == FL_REQ_RELEASE && fl_str_equal(field, FL_STR("session_id")))
             fl_outcome_set_text(outcome, reason,
                                 "session_id is missing: it is required to release a lock until all "
