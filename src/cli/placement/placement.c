@@ -21,6 +21,8 @@
 
 /* How long `sync`, and a command that moves a prefix, wait for locks in use without --wait. */
 #define DEFAULT_WAIT_MS 2000
+/* How long the timer's `sync --wait 0` leaves another command's wait undisturbed. */
+#define TIMER_PATIENCE_MS 60000
 
 /* What follows `fencelock placement`. */
 static char *const *arguments;
@@ -452,6 +454,8 @@ static int placement(struct cli_common *common, int argc, char **argv)
         verb->run != apply)
         return cli_usage_error(common,
                                "--old-ttl and --leases-ended are only for replace and apply");
+    if (verb->run == sync_all && task.wait_ms == 0)
+        task.patience_ms = TIMER_PATIENCE_MS;
     if (task.wait_ms == UINT32_MAX) {
         task.wait_ms = verb->run == sync_all ? DEFAULT_WAIT_MS : 0;
         task.wait_after_move_ms = DEFAULT_WAIT_MS;

@@ -98,6 +98,5 @@ void cli_stayed_print(const json_t *stayed)
                n - json_array_size(rows));
     puts("A set that combines such a name with a moved name must wait. To finish the move, run\n"
          "`fencelock placement sync --wait 3m`, and meanwhile restart any holder that never\n"
-         "releases its lock. A shared or counted lock admits no new holders during that wait,\n"
-         "and may become idle only if you pause your scheduled sync.");
+         "releases its lock. A shared or counted lock admits no new holders during that wait.");
 }

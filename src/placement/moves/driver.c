@@ -13,6 +13,8 @@
 
 /* Between two reads of the names in use, while a move waits for a release. */
 #define POLL_MS 100
+/* The same, while another driver waits. */
+#define PATIENT_POLL_MS 1000
 
 /* Of the table after a move. The next move needs the rest for its future homes. */
 #define SETTLED_BYTES_MAX (FL_PLACEMENT_BYTES_MAX / 2)
@@ -574,6 +576,40 @@ static int move_stayed(struct driver *d, bool *ret_continues)
     return r == FL_E_STALE ? FL_OK : r;
 }
 
+/* Whether the open move only waits for the release of names that stayed. */
+static bool is_draining(struct driver *d)
+{
+    struct difference difference;
+    struct fl_buf used = FL_BUF_INIT, idle = FL_BUF_INIT;
+    uint64_t floor = 0;
+    bool result;
+
+    if (d->table == NULL || !fl_placement_is_moving(d->table))
+        return false;
+    difference = difference_of(d->table);
+    result = difference.n_prefixes == 0 &&
+             list_old_homes(d, &difference, &used, &idle, &floor) == FL_OK && idle.len == 0 &&
+             used.len != 0;
+    free(difference.prefixes);
+    fl_buf_deinit(&used);
+    fl_buf_deinit(&idle);
+    return result;
+}
+
+/* Closing such a move lets new holders into a pool, which would then never drain beside a frequent
+ * timer. But the move's own driver may be dead, so the patience has a limit. */
+static int read_table_after_drain(struct driver *d)
+{
+    int r = fl_driver__read_table(d);
+
+    for (uint32_t ms = 0; r == FL_OK && ms < d->task->patience_ms && is_draining(d);
+         ms += PATIENT_POLL_MS) {
+        d->ops->sleep(d->ctx, PATIENT_POLL_MS);
+        r = fl_driver__read_table(d);
+    }
+    return r;
+}
+
 /* --- All together --- */
 
 static bool has_unwanted_cluster(const struct driver *d)
@@ -627,7 +663,7 @@ static void name_kept_clusters(const struct driver *d)
 static int converge(struct driver *d)
 {
     bool may_move_stayed = true, is_done = false;
-    int r = fl_driver__read_table(d);
+    int r = read_table_after_drain(d);
 
     if (r == FL_OK && d->table != NULL && fl_placement_is_moving(d->table)) {
         /* `wanted` does not know the future homes of an open move, and would undo it. */

@@ -95,6 +95,7 @@ struct fl_placement_task {
     uint64_t random;             /* for this task only; the ID of a first table */
     uint32_t wait_ms;            /* for the release of names that stayed */
     uint32_t wait_after_move_ms; /* the least such wait, if this task moves a prefix */
+    uint32_t patience_ms;        /* with such a wait of another driver, before its move is closed */
 
     /* Either may be NULL. From the first call of `on_change`, an exit could leave a move open. The
      * caller should then answer `is_interrupted` with true instead: the driver stops waiting,

@@ -121,11 +121,25 @@ class Stayed(Busy):
         second = self.alice.acquire("job/a").token
         sync = self.begin("sync --wait 10m")
         wait_for(lambda: "\nnext " in self.table(), "the move")
-        self.do(TIMER)  # closes the move
+        self.do("fencelock placement sync --wait 1ms")  # closes the move
         wait_for(lambda: "\nnext " in self.table(), "the move to open again")
         self.alice.release("job/a", second)
         self.assertEqual(sync.wait(PATIENCE), 0)
         self.assertNotIn("\nname ", self.table())
+
+    def test_the_timer_lets_a_pool_drain_and_finishes_for_a_killed_command(self):
+        held = [(each, each.acquire("job/pool", mode="COUNTED", limit=8)) for each in (self.alice, self.session("bob"))]
+        self.move_at_once()
+        sync = self.begin("sync --wait 10m")
+        wait_for(lambda: "\nnext " in state(self.us)[0][0], "the move")
+        opened, timer = self.table(), self.begin(TIMER.partition("placement ")[2])
+        self.assertRaises(subprocess.TimeoutExpired, timer.wait, 2)
+        self.assertEqual(self.table(), opened)
+        sync.kill()
+        for session, grant in held:
+            session.release("job/pool", grant.token)
+        self.assertEqual(timer.wait(PATIENCE), 0)
+        self.assertNotRegex(self.table(), "\n(name|next) ")
 
     def test_only_a_command_that_moves_a_prefix_waits_by_default(self):
         for session in self.alice, self.session("bob"):
