@@ -14,7 +14,7 @@ COMPARE = "bench/compare/jobs.py"
 HAS_TESTS = re.compile(r'^    (async )?def test_|^TEST(_WITH)?\(|^ *@Test\b|"node:test"|^func Test', re.MULTILINE)
 # The language's own runner finds these.
 DISCOVERED = re.compile(r"tests/clients/(python/test_\w+\.py|node/\w+\.test\.js|java/\w+Test\.java)"
-                        r"|tests/frameworks/java/(jobs|jpa|locked|shop|startup)/\w+Test\.java")
+                        r"|tests/frameworks/java/(first|jobs|jpa|locked|shop|startup)/\w+Test\.java")
 
 
 def introspect(what):

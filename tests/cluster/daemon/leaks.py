@@ -143,7 +143,8 @@ class Served(unittest.TestCase):
     def test_queries(self):
         def cycle():
             for lock in map(self.bed.lock, self.daemons):
-                for call in "ListSessions", "ListWaits", "ListHolds", "ListLosses", "ListBusyClients", "GetFastTier", "GetFeatures":
+                for call in ("ListSessions", "ListWaits", "ListHolds", "ListLosses", "ListBusyClients", "GetFastTier",
+                             "GetFeatures"):
                     getattr(lock, call)()
                 for tier in "STRICT", "FAST":
                     lock.Describe(name="held", tier=tier)
