@@ -66,7 +66,11 @@ struct fl_transport {
     struct fl_list peers, all_inbound;
     uint64_t refused[FL_PEER_VERDICTS]; /* greetings, by verdict */
     uint64_t logged[32], n_refused;     /* hashes of logged refusals, and their number */
-    bool has_left[FL_MEMBERS_MAX];      /* for each of config.listed: since our start */
+    struct {
+        uint64_t id;
+        char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
+        bool has_left; /* since our start */
+    } listed[FL_MEMBERS_MAX];
     struct fl_log_limit closes;
     void (*done)(void *ctx); /* NULL: not closing */
     void *done_ctx;
@@ -356,7 +360,7 @@ void fl_transport_drop_peer(struct fl_transport *t, uint64_t id)
         inbound->is_refused = true; /* a review need not close it again */
     }
     for (unsigned i = 0; i < t->config.n_listed; i++)
-        t->has_left[i] |= t->config.listed[i].id == fl_server_node(id);
+        t->listed[i].has_left |= t->listed[i].id == fl_server_node(id);
     if (peer != NULL)
         drop(peer);
 }
@@ -502,8 +506,8 @@ static const char *vouched_address_of(const struct fl_transport *t,
     if (theirs->instance != ours.instance || !theirs->is_member || theirs->change <= ours.change)
         return NULL;
     for (unsigned i = 0; i < t->config.n_listed; i++)
-        if (t->config.listed[i].id == fl_server_node(theirs->from) && !t->has_left[i])
-            return t->ops->has_caught_up(t->ctx) ? NULL : t->config.listed[i].address;
+        if (t->listed[i].id == fl_server_node(theirs->from) && !t->listed[i].has_left)
+            return t->ops->has_caught_up(t->ctx) ? NULL : t->listed[i].address;
     return NULL;
 }
 
@@ -725,10 +729,16 @@ int fl_transport_new(struct fl_loop *loop, const struct fl_transport_config *con
     struct fl_transport *t = fl_xcalloc(1, sizeof *t);
     int r;
 
-    FL_REQUIRE(config->n_listed <= FL_ARRAY_LEN(t->has_left));
+    FL_REQUIRE(config->n_listed <= FL_ARRAY_LEN(t->listed));
     t->loop = loop;
     t->config = *config;
     t->config.listen = NULL;
+    t->config.listed = NULL;
+    for (unsigned i = 0; i < config->n_listed; i++) {
+        t->listed[i].id = config->listed[i].id;
+        snprintf(t->listed[i].address, sizeof t->listed[i].address, "%s",
+                 config->listed[i].address);
+    }
     t->ops = ops;
     t->ctx = ctx;
     fl_list_init(&t->peers);

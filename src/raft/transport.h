@@ -49,7 +49,7 @@ struct fl_transport_config {
     uint32_t group_id;
     uint64_t server;                     /* our own */
     const struct fl_peer_tls *tls;       /* borrowed; NULL: no TLS */
-    const struct fl_member_peer *listed; /* the --peer options; borrowed */
+    const struct fl_member_peer *listed; /* the --peer options; copied */
     unsigned n_listed;
 };
 
