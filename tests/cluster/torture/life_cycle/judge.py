@@ -63,13 +63,20 @@ class Judge:
             if len(self.find("on_elected", token=start.token)) > 1:
                 yield "on_elected runs twice for one leadership", start
 
+    def overtakes_at_close(self, listener):
+        """At a close, Java's listeners overtake their own leadership's on_elected after half a second. On a busy
+        machine, that can be before on_elected has reported its start."""
+        return self.package == "java" and any(close.begin < listener.begin for close in self.find("close"))
+
     def one_at_a_time(self):
         for name in ELECTIONS:
             for start in self.find("on_elected", of=name):
                 for earlier in self.find("on_elected", "on_deposed", "on_loss", of=name):
-                    if earlier.begin < start.begin < earlier.end and earlier.what == "on_elected":
+                    if not earlier.begin < start.begin < earlier.end:
+                        continue
+                    if earlier.what == "on_elected":
                         yield "two on_elected run at once", start
-                    elif earlier.begin < start.begin < earlier.end and start.is_valid == "1":
+                    elif start.is_valid == "1" and not self.overtakes_at_close(earlier):
                         yield f"on_elected starts while {earlier.what} of an earlier leadership runs", start
             works = self.find("work", of=name)
             for earlier, later in zip(works, works[1:]):

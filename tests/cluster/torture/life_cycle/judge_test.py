@@ -60,13 +60,13 @@ FORGERIES = {
 }
 
 
-def broken_rules(spans, changes):
+def broken_rules(spans, changes, package="python"):
     story = Story()
     for key, (begin, end, fields) in spans.items():
         story.begin(key, begin, what=key.rstrip("0123456789"), **fields)
         story.end(key, end)
         vars(story.spans[key]).update(changes.get(key, {}))
-    return {rule for rule, _ in Judge("python", PROGRAM, story).faults()}
+    return {rule for rule, _ in Judge(package, PROGRAM, story).faults()}
 
 
 class Stories(unittest.TestCase):
@@ -80,6 +80,12 @@ class Stories(unittest.TestCase):
         for rule, (spans, changes) in FORGERIES.items():
             with self.subTest(rule):
                 self.assertEqual(broken_rules(spans, changes), {rule})
+
+    def test_only_a_close_in_java_lets_a_listener_overtake(self):
+        rule = "on_elected starts while on_deposed of an earlier leadership runs"
+        for package, closed, is_broken in ("java", 9, False), ("java", 11, True), ("python", 9, True):
+            spans = TERMS | {"close": (closed, 16, {"result": "ok"}), "on_deposed2": (9.5, 12, {"of": "e"})}
+            self.assertEqual(rule in broken_rules(spans, {}, package), is_broken)
 
     def test_a_rival_shows_that_a_fast_lock_is_passed_on(self):
         for begin, rules in (0.5, set()), (4.5, {"a lock is passed on while its block runs"}), (6, set()):
