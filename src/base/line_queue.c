@@ -118,7 +118,7 @@ static bool wake_writer(struct fl_line_queue *queue)
 
     if (queue->has_writer) {
         pthread_cond_signal(&queue->filled);
-    } else if (fl_thread_start(&thread, run_writer, queue) == FL_OK) {
+    } else if (fl_thread_start_small(&thread, run_writer, queue) == FL_OK) {
         pthread_detach(thread);
         queue->has_writer = true;
     }

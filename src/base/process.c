@@ -19,7 +19,7 @@
 
 static atomic_uint generation;
 
-int fl_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *arg)
+static int start_thread(pthread_t *ret_thread, void *(*run)(void *), void *arg, bool is_small)
 {
     static const int faults[] = {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
     sigset_t blocked, old;
@@ -29,7 +29,8 @@ int fl_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *arg)
 
     if (pthread_attr_init(&attributes) != 0)
         return FL_E_NOMEM;
-    if (pthread_attr_getstacksize(&attributes, &stack_bytes) == 0 && stack_bytes < STACK_BYTES_MIN)
+    if (is_small || (pthread_attr_getstacksize(&attributes, &stack_bytes) == 0 &&
+                     stack_bytes < STACK_BYTES_MIN))
         pthread_attr_setstacksize(&attributes, STACK_BYTES_MIN);
     sigfillset(&blocked);
     for (size_t i = 0; i < FL_ARRAY_LEN(faults); i++)
@@ -39,6 +40,16 @@ int fl_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *arg)
     pthread_sigmask(SIG_SETMASK, &old, NULL);
     pthread_attr_destroy(&attributes);
     return r == 0 ? FL_OK : FL_E_NOMEM;
+}
+
+int fl_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *arg)
+{
+    return start_thread(ret_thread, run, arg, false);
+}
+
+int fl_thread_start_small(pthread_t *ret_thread, void *(*run)(void *), void *arg)
+{
+    return start_thread(ret_thread, run, arg, true);
 }
 
 int fl_cancel_disable(void)

@@ -8,6 +8,9 @@
 /* Starts a thread that handles only signals from its own faults. All others go to the application's
  * threads. FL_E_NOMEM. */
 int fl_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *arg);
+/* The same with a small stack, for a thread that only writes output. A whole stack counts against
+ * `ulimit -d`, even after its thread has ended, and the default is usually 8 MiB. */
+int fl_thread_start_small(pthread_t *ret_thread, void *(*run)(void *), void *arg);
 
 /* Inside a block that starts with FL_NOT_CANCELLED, pthread_cancel() does not end the calling
  * thread, which could leave a mutex locked. The cancellation takes effect later. */

@@ -17,6 +17,7 @@
 enum { LINE_BYTES = 100, FITTING = 5000, TOO_MANY = 20000 };
 
 static bool has_no_threads;
+static size_t stack_bytes; /* of the latest thread */
 static char output[TOO_MANY * LINE_BYTES];
 static pid_t child;
 static int reader;
@@ -26,6 +27,7 @@ int __wrap_pthread_create(pthread_t *, const pthread_attr_t *, void *(*)(void *)
 int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*run)(void *),
                           void *arg)
 {
+    pthread_attr_getstacksize(attributes, &stack_bytes);
     return has_no_threads ? EAGAIN : __real_pthread_create(thread, attributes, run, arg);
 }
 
@@ -204,5 +206,15 @@ TEST(a_process_without_threads_writes_its_lines_at_the_exit)
         exit(0);
     }
     assert_string_equal(expect_lines(read_output(), 100), "");
+    assert_int_equal(child_status(), 0);
+}
+
+TEST(a_writer_takes_little_of_the_limit_on_data)
+{
+    if (start_child()) {
+        print_lines(1);
+        exit(stack_bytes != 2u << 20);
+    }
+    assert_string_equal(expect_lines(read_output(), 1), "");
     assert_int_equal(child_status(), 0);
 }

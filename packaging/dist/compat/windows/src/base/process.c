@@ -63,6 +63,12 @@ int fl_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *arg)
     return FL_OK;
 }
 
+/* Windows only reserves a stack, so a smaller one would save no memory. */
+int fl_thread_start_small(pthread_t *ret_thread, void *(*run)(void *), void *arg)
+{
+    return fl_thread_start(ret_thread, run, arg);
+}
+
 int fl_cancel_disable(void)
 {
     return 0;
