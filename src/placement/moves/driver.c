@@ -158,6 +158,11 @@ static int cancel_move(struct driver *d, int reason)
     if (reason == FL_E_TOO_BIG) /* another attempt would fail too */
         return fl_driver__fail(d, reason, "%.300s. The move was cancelled%s", why,
                                have_all ? "" : ": run `fencelock placement sync`");
+    if (d->has_moved_prefix && d->wait_began_ms != 0)
+        return fl_driver__fail(d, reason,
+                               "%.300s. The prefixes have moved, but some names that were in use "
+                               "have not followed yet: run `fencelock placement sync`",
+                               why);
     return fl_driver__fail(d, reason,
                            "%.300s. The move was cancelled, and no name has moved: %stry again, "
                            "with the current table (fencelock placement show)",
@@ -296,13 +301,16 @@ static int list_old_homes(const struct driver *d, const struct difference *diffe
     return r;
 }
 
+static uint32_t allowed_wait_ms(const struct driver *d)
+{
+    if (d->has_moved_prefix && d->task->wait_ms < d->task->wait_after_move_ms)
+        return d->task->wait_after_move_ms;
+    return d->task->wait_ms;
+}
+
 static bool has_time(const struct driver *d)
 {
-    uint32_t wait_ms = d->task->wait_ms;
-
-    if (d->has_moved_prefix && wait_ms < d->task->wait_after_move_ms)
-        wait_ms = d->task->wait_after_move_ms;
-    return wait_ms - d->waited_ms >= POLL_MS && !is_interrupted(d);
+    return allowed_wait_ms(d) - d->waited_ms >= POLL_MS && !is_interrupted(d);
 }
 
 /* False: the operator's time to wait is used up. */
@@ -555,6 +563,18 @@ static bool has_names_in_demand(struct driver *d)
     return left.len != 0;
 }
 
+/* Between regions, the requests of a move take far longer than its sleeps, and each released name
+ * starts another move. So the wait also ends by the clock, but never while a move is open. */
+static void end_overdue_wait(struct driver *d)
+{
+    uint64_t now_ms = d->ops->wall_ms(d->ctx);
+
+    if (d->wait_began_ms == 0)
+        d->wait_began_ms = now_ms;
+    if (now_ms >= d->wait_began_ms + allowed_wait_ms(d))
+        d->waited_ms = allowed_wait_ms(d);
+}
+
 /* Starts a move if some are idle, or are in demand and the operator has time. An open move shuts
  * the pools that stayed, so a name with one lasting holder is only watched. */
 static int move_stayed(struct driver *d, bool *ret_continues)
@@ -564,9 +584,10 @@ static int move_stayed(struct driver *d, bool *ret_continues)
     uint64_t floor = 0;
     int r;
 
-    do
+    do {
         r = list_old_homes(d, &stayed, &d->in_demand, &idle, &floor);
-    while (r == FL_OK && !has_names_in_demand(d) && idle.len == 0 && wait_briefly(d));
+        end_overdue_wait(d);
+    } while (r == FL_OK && !has_names_in_demand(d) && idle.len == 0 && wait_briefly(d));
     /* Another driver, such as the timer, must not end the wait by making a version. */
     d->is_waiting = r == FL_E_STALE ? wait_briefly(d) : r == FL_OK && has_time(d);
     *ret_continues = d->is_waiting || (r == FL_OK && idle.len != 0 && !is_interrupted(d));
@@ -656,7 +677,7 @@ static void name_kept_clusters(const struct driver *d)
                            (homes >> i & 1) != 0
                                ? "it still has locks in use: keep it running, and remove it once "
                                  "those locks are released"
-                               : "another command changed the table meanwhile: remove it from the "
+                               : "your file has an older version of the table: remove it from the "
                                  "current table (fencelock placement show)");
 }
 

@@ -20,6 +20,7 @@ struct driver {
     bool has_changed;             /* this run has begun to change the table */
     bool has_moved_prefix;        /* or has begun to */
     uint32_t waited_ms;           /* for the release of names that stayed */
+    uint64_t wait_began_ms;       /* since 1970; 0: not yet */
     bool is_waiting;              /* the open move waits for a release */
     /* Names that stayed, and that only an open move makes idle; by fl_buf_put_str(). */
     struct fl_buf in_demand;

@@ -141,6 +141,30 @@ class Stayed(Busy):
         self.assertEqual(timer.wait(PATIENCE), 0)
         self.assertNotRegex(self.table(), "\n(name|next) ")
 
+    def test_time_that_passes_in_requests_counts_towards_the_wait(self):
+        """A pause of the command stands in for a distant cluster."""
+        held = self.alice.acquire("job/a").token
+        for session in self.alice, self.session("bob"):
+            session.acquire("job/pool", mode="SHARED")
+        self.move_at_once()
+        sync = self.begin("sync --wait 5s --timeout 10m")
+        wait_for(lambda: "version 3\n" not in self.table(), "the move")
+        sync.send_signal(signal.SIGSTOP)
+        self.alice.release("job/a", held)
+        time.sleep(5)
+        sync.send_signal(signal.SIGCONT)
+        self.assertEqual(sync.wait(PATIENCE), 0)
+        self.assertIn("version 5\n", self.table())  # no further move has shut the pool
+
+    def test_a_failure_during_the_wait_says_that_the_prefix_has_moved(self):
+        for _ in range(2):
+            self.us.lock(1).Acquire(name="us/pool", mode="SHARED", lease_ms=LONG_MS)
+        move = self.begin("move us/ eu --wait 10m")
+        wait_for(lambda: re.search(r"(?s)\nname .*\nnext ", self.table()), "the wait with an open move")
+        self.us.kill(1)
+        self.assertIn("The prefixes have moved", move.communicate(timeout=2 * PATIENCE)[1])
+        self.assertIn("prefix us/ eu", self.table())
+
     def test_only_a_command_that_moves_a_prefix_waits_by_default(self):
         for session in self.alice, self.session("bob"):
             session.acquire("job/a", mode="SHARED")
