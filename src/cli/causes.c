@@ -43,7 +43,7 @@ static const struct wording phrases[] = {
     {"at most 2592000000, 30 days", "at most 30d"},
     {"at most 86400000, a day,", "at most 1d"},
     {"at most 30 days with newest_only", "at most 30d with --newest-only"},
-    {"between 1,000 and 3,600,000", "between 1s and 1h"},
+    {"between 1,000 and 3,600,000 (1 h)", "between 1s and 1h"},
     {" with tier FAST", " with --tier fast"},
     {"is only valid for tier STRICT", "cannot be combined with --tier fast"},
     {"is only valid in mode COUNTED, with a limit", "needs --limit"},
