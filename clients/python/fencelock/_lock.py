@@ -133,6 +133,8 @@ class Lock(ProcessLocal):
 
     def __repr__(self) -> str:
         """Omits the lease ID, with which any reader of a log could release the lease."""
+        if not hasattr(self, "_user"):  # a test's fake may skip our __init__
+            return super().__repr__()
         user = self._user or self._users.own()
         if user is None or (hold := user.hold) is None:
             return f"<Lock {self.name!r}>"

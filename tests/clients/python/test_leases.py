@@ -16,6 +16,13 @@ class Leases(Case):
             self.assertEqual({repr(lock), str(hold)}, {f"<Lock 'printed', token {hold.token}>"})
         self.assertEqual(repr(hold), "<Lock 'printed'>")
 
+    def test_a_fake_without_our_constructor_can_be_printed(self):
+        class Fake(fencelock.Lock):
+            def __init__(self):
+                self.name = "fake"
+
+        self.assertIn("Fake object", repr(Fake()))
+
     def test_a_lease_outlasts_its_process_and_ends_with_a_block(self):
         lease_id = self.output("""
             import warnings

@@ -106,3 +106,13 @@ func TestAPrintedLeaseHasItsNameAndTokenButNotItsID(t *testing.T) {
 		}
 	}
 }
+
+func TestAStructThatEmbedsANilLockCanBePrinted(t *testing.T) {
+	job := struct {
+		*fencelock.Lock
+		ID int
+	}{}
+	if text := fmt.Sprint(job); text != "<nil>" {
+		t.Error(text)
+	}
+}
