@@ -564,14 +564,16 @@ static bool has_names_in_demand(struct driver *d)
 }
 
 /* Between regions, the requests of a move take far longer than its sleeps, and each released name
- * starts another move. So the wait also ends by the clock, but never while a move is open. */
+ * starts another move. So the wait also ends by the clock, but never while a move is open. An
+ * operator who asks to wait gets the whole time for names in demand, which need an open move. */
 static void end_overdue_wait(struct driver *d)
 {
     uint64_t now_ms = d->ops->wall_ms(d->ctx);
 
     if (d->wait_began_ms == 0)
         d->wait_began_ms = now_ms;
-    if (now_ms >= d->wait_began_ms + allowed_wait_ms(d))
+    if (now_ms >= d->wait_began_ms + allowed_wait_ms(d) &&
+        (d->task->wait_ms == 0 || !has_names_in_demand(d)))
         d->waited_ms = allowed_wait_ms(d);
 }
 

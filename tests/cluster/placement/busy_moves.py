@@ -141,20 +141,26 @@ class Stayed(Busy):
         self.assertEqual(timer.wait(PATIENCE), 0)
         self.assertNotRegex(self.table(), "\n(name|next) ")
 
-    def test_time_that_passes_in_requests_counts_towards_the_wait(self):
-        """A pause of the command stands in for a distant cluster."""
+    def begin_slow_move(self, options, seconds):
+        """A pause in the move of version 4 stands in for a distant cluster. One of two names is released meanwhile."""
         held = self.alice.acquire("job/a").token
         for session in self.alice, self.session("bob"):
             session.acquire("job/pool", mode="SHARED")
-        self.move_at_once()
-        sync = self.begin("sync --wait 5s --timeout 10m")
-        wait_for(lambda: "version 3\n" not in self.table(), "the move")
-        sync.send_signal(signal.SIGSTOP)
+        move = self.begin(f"move job/ us --timeout 10m {options}")
+        wait_for(lambda: re.search("version [45]\n", self.table()), "the wait")
+        move.send_signal(signal.SIGSTOP)
         self.alice.release("job/a", held)
-        time.sleep(5)
-        sync.send_signal(signal.SIGCONT)
-        self.assertEqual(sync.wait(PATIENCE), 0)
+        time.sleep(seconds)
+        move.send_signal(signal.SIGCONT)
+        return move
+
+    def test_slow_requests_use_up_the_default_wait_of_a_move(self):
+        self.assertEqual(self.begin_slow_move("", 2).wait(PATIENCE), 0)
         self.assertIn("version 5\n", self.table())  # no further move has shut the pool
+
+    def test_slow_requests_do_not_use_up_a_requested_wait_for_a_pool(self):
+        self.begin_slow_move("--wait 5s", 5)
+        wait_for(lambda: re.search("version [67]\n", self.table()), "another move")
 
     def test_a_failure_during_the_wait_says_that_the_prefix_has_moved(self):
         for _ in range(2):
