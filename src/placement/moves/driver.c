@@ -161,7 +161,7 @@ static int cancel_move(struct driver *d, int reason)
     if (d->has_moved_prefix && d->wait_began_ms != 0)
         return fl_driver__fail(d, reason,
                                "%.300s. The prefixes have moved, but some names that were in use "
-                               "have not followed yet: run `fencelock placement sync`",
+                               "are still at their old cluster: run `fencelock placement sync`",
                                why);
     return fl_driver__fail(d, reason,
                            "%.300s. The move was cancelled, and no name has moved: %stry again, "
@@ -679,8 +679,8 @@ static void name_kept_clusters(const struct driver *d)
                            (homes >> i & 1) != 0
                                ? "it still has locks in use: keep it running, and remove it once "
                                  "those locks are released"
-                               : "your file has an older version of the table: remove it from the "
-                                 "current table (fencelock placement show)");
+                               : "your file is outdated: save the output of `fencelock placement "
+                                 "show`, delete this cluster's line, and apply that file");
 }
 
 static int converge(struct driver *d)
