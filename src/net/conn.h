@@ -39,6 +39,8 @@ struct fl_conn_handler {
  * addresses in turn, each for `timeout_ms`. NULL: out of memory. */
 struct fl_conn *fl_conn_connect(struct fl_loop *loop, const char *address, unsigned timeout_ms,
                                 const struct fl_conn_handler *handler, void *ctx);
+/* In on_notice: the connection stays open until its handler closes it. */
+void fl_conn_outlast_notice(struct fl_conn *c);
 /* Starts with the nth address of the host name. Call it right after fl_conn_connect(). */
 void fl_conn_start_at_address(struct fl_conn *c, unsigned nth);
 /* Enables TLS. `name` is expected in the server's certificate; NULL: the host of the address. Call

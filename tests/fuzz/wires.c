@@ -298,6 +298,11 @@ void fl_conn_set_idle_timeout(struct fl_conn *c, unsigned timeout_ms)
     (void)c, (void)timeout_ms;
 }
 
+void fl_conn_outlast_notice(struct fl_conn *c)
+{
+    (void)c;
+}
+
 void fl_conn_trust(struct fl_conn *c)
 {
     (void)c;

@@ -85,6 +85,20 @@ class Grpcio(PlainHolder):
         return json_format.MessageToDict(getattr(lock_pb2, f"{method}Response").FromString(answer),
                                          preserving_proto_field_name=True)
 
+    def take_turn(self, name, request_id):
+        """Waits for the lock and releases it. Returns its token, and how often the wait was interrupted."""
+        for interruptions in itertools.count():
+            try:
+                grant = self.call("Acquire", 600, session_id=self.session, name=name, wait_ms=500000,
+                                  request_id=request_id)
+            except grpc.RpcError as error:
+                if error.code() != grpc.StatusCode.UNAVAILABLE:
+                    raise
+                self.ending.wait(0.2)
+            else:
+                self.call("Release", PATIENCE, session_id=self.session, name=name, token=grant["token"])
+                return int(grant["token"]), interruptions
+
 
 class GrpcioWithHealthChecks(Grpcio):
     config = {"loadBalancingConfig": [{"round_robin": {}}], "healthCheckConfig": {"serviceName": ""}}

@@ -2,6 +2,7 @@
 
 Each test is one change. It meets every kind of client, both with all addresses and behind the manual's HAProxy."""
 import collections
+import concurrent.futures
 import contextlib
 import re
 import socket
@@ -149,6 +150,38 @@ class PlannedChanges(unittest.TestCase):
 
     def test_new_ca(self):
         self.check(Deployment.replace_ca, tls=True)
+
+
+class Waiters(unittest.TestCase):
+    def test_a_stop_interrupts_a_wait_at_most_once_and_keeps_the_order(self):
+        """Clients with health checks return to the stopping node. Each waits for three locks, one at each node."""
+        names, n_waiters = ("a", "b", "c"), 24
+        pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(len(names) * n_waiters + 1))
+        deployment = self.enterContext(Deployment())
+        deployment.start()
+        addresses = [server.grpc for server in deployment.servers]
+        holder, *waiters = [deployment.enter_context(GrpcioWithHealthChecks(f"client-{i}", addresses, None))
+                            for i in range(1 + n_waiters)]
+        held = {name: holder.call("Acquire", PATIENCE, session_id=holder.session, name=name)["token"] for name in names}
+        calls, turns = deployment.bed.lock(deployment.others[0]), {name: [] for name in names}
+
+        def queue_up(clients):
+            for client in clients:
+                for request_id, name in enumerate(names, 1):
+                    turns[name].append(pool.submit(client.take_turn, name, request_id))
+                    wait_for(lambda: len(calls.Describe(name=name).waiters) == len(turns[name]), "the waiter")
+
+        queue_up(waiters[:-4])
+        stop = pool.submit(deployment.stop)
+        deployment.servers[0].await_log("handing over")
+        queue_up(waiters[-4:])
+        stop.result()
+        time.sleep(12)  # the leader withdraws a request that is not repeated within 10 s
+        for name in names:
+            holder.call("Release", PATIENCE, session_id=holder.session, name=name, token=held[name])
+        results = [[turn.result(PATIENCE) for turn in turns[name]] for name in names]
+        self.assertEqual(results, [sorted(queue) for queue in results])
+        self.assertEqual(max(interruptions for queue in results for _, interruptions in queue), 1)
 
 
 if __name__ == "__main__":
