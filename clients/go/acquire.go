@@ -183,8 +183,8 @@ func (c *Client) request(ctx context.Context, wanted lockOptions, wait time.Dura
 	}
 	c.wasConnected.Store(true)
 	lock.adopt(hold, wanted.Locks[0])
-	grants.Note(c, lock.grant.Token, lock.grant.Locks)
-	lock.kind = wanted.KindOf(lock.grant.Token)
+	grants.Note(c, lock.token, lock.parts)
+	lock.kind = wanted.KindOf(lock.token)
 	// Granted while the wait was cancelled. A release would not undo a minimum hold, so then the grant counts.
 	if err := ctx.Err(); err != nil && wanted.LeaseID == "" && wanted.MinHold == 0 && c.returnGrant(ctx, lock) {
 		return nil, err

@@ -157,7 +157,7 @@ func (t *term) awaitReturn(returned <-chan struct{}) bool {
 
 func (t *term) end() error {
 	defer close(t.ended)
-	return publicError(t.hold.StartRelease(context.Background())())
+	return publicError(t.held().StartRelease(context.Background())())
 }
 
 // NewElection makes this process a candidate, until the election or the client is closed.
@@ -203,7 +203,7 @@ func (e *Election) campaign(ctx context.Context) {
 }
 
 func (e *Election) lead(ctx context.Context, t *term) {
-	t.hold.DelayClose()
+	t.held().DelayClose()
 	// A close may have missed this term. A slow OnError or a pause may have outlasted it.
 	if e.term.Store(t); ctx.Err() != nil || e.client.State() == Closed || t.Remaining() == 0 {
 		_ = e.Resign()

@@ -44,7 +44,12 @@ func NewLeaseID() string { return backend.NewLeaseID() }
 
 // LeaseID returns the lease's ID, or "" if the lock is not a lease. Any process that authenticates with the same
 // identity can use the ID to extend or release the lease.
-func (l *Lock) LeaseID() string { return l.grant.LeaseID }
+func (l *Lock) LeaseID() string {
+	if l.leaseID == nil {
+		return ""
+	}
+	return *l.leaseID
+}
 
 // Extend makes a lease last for at least length from now. A length of 0 only checks that the lease still exists.
 func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
@@ -56,7 +61,7 @@ func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
 		err = backend.CheckLease(length)
 	}
 	if err == nil {
-		err = l.hold.(backend.Lease).Extend(ctx, length)
+		err = l.held().(backend.Lease).Extend(ctx, length)
 	}
 	if l.noticeEnd() {
 		return l.record.refuse(l.cause)
@@ -105,7 +110,7 @@ func (l *Lock) watchDeadline() {
 }
 
 func (l *Lock) noticeEnd() (isLost bool) {
-	cause := l.hold.LostCause()
+	cause := l.held().LostCause()
 	if isLost = cause.Name != ""; isLost {
 		l.lose(fault.Loss{Cause: cause})
 	}

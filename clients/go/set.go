@@ -79,7 +79,7 @@ func (c *Client) WithLockAll(ctx context.Context, members []Member, work func(co
 
 // Members returns the names that this lock covers, in byte order. A plain lock has one member.
 func (l *Lock) Members() (members []Member) {
-	for _, part := range l.grant.Locks {
+	for _, part := range l.parts {
 		members = append(members, Member{part.Name, part.Mode.String(), part.Limit, slotOf(part.Slot)})
 	}
 	return members
@@ -96,7 +96,7 @@ func (l *Lock) Slots() []int { return slotsOf(l.countedPart()) }
 
 // SlotsOf is like [Lock.Slots], for the given name in a set.
 func (l *Lock) SlotsOf(name string) []int {
-	for _, part := range l.grant.Locks {
+	for _, part := range l.parts {
 		if part.Name == name {
 			return slotsOf(part)
 		}
@@ -105,7 +105,7 @@ func (l *Lock) SlotsOf(name string) []int {
 }
 
 func (l *Lock) countedPart() (found wire.Part) {
-	for _, part := range l.grant.Locks {
+	for _, part := range l.parts {
 		if part.Slot != nil && (found.Slot == nil || part.Name == l.name) {
 			found = part
 		}

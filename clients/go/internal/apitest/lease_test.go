@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -100,19 +101,27 @@ func TestTheEndOfALeaseReachesEarlyAndLateListeners(t *testing.T) {
 
 func TestAPrintedLeaseHasItsNameAndTokenButNotItsID(t *testing.T) {
 	lock := acquire(t, connect(t, fencelock.Options{}), t.Name(), fencelock.Lease(time.Hour))
-	for _, format := range []string{"%v", "%+v", "%#v"} {
-		if text := fmt.Sprintf(format, lock); text != fmt.Sprintf("Lock(%s, token %d)", t.Name(), lock.Token()) {
-			t.Error(text)
+	token := fmt.Sprint(lock.Token())
+	for format, token := range map[string]string{"%v": token, "%+v": token, "%s": token, "%#v": fmt.Sprintf("%#x", lock.Token())} {
+		text := fmt.Sprintf(format, lock)
+		if !strings.Contains(text, t.Name()) || !strings.Contains(text, token) || strings.Contains(text, lock.LeaseID()) {
+			t.Error(format, text)
 		}
 	}
 }
 
-func TestAStructThatEmbedsANilLockCanBePrinted(t *testing.T) {
-	job := struct {
+func TestAStructThatEmbedsALockPrintsItsOwnFields(t *testing.T) {
+	type job struct {
 		*fencelock.Lock
-		ID int
-	}{}
-	if text := fmt.Sprint(job); text != "<nil>" {
-		t.Error(text)
+		Invoice string
+	}
+	lease := acquire(t, connect(t, fencelock.Options{}), t.Name(), fencelock.Lease(time.Hour))
+	for _, lock := range []*fencelock.Lock{lease, nil} {
+		for _, format := range []string{"%v", "%+v", "%#v", "%s"} {
+			text := fmt.Sprintf(format, job{lock, "invoice-17"})
+			if !strings.Contains(text, "invoice-17") || strings.Contains(text, lease.LeaseID()) {
+				t.Error(format, text)
+			}
+		}
 	}
 }
