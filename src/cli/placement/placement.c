@@ -256,6 +256,8 @@ static int apply(struct cli_common *common, struct fl_placement_task *task, char
         r = cli_placement_file_read(fl_buf_str(&content), has_tls(), &warnings, &wanted, fault);
         snprintf(why, sizeof why, "%s: %s", FL_PATH_SHOWN(warnings.path), fault);
     }
+    if (r == FL_OK)
+        task->base_checksum = cli_placement_file_checksum(fl_buf_str(&content));
     fl_buf_deinit(&content);
     cli_warn(&warnings);
     if (r == FL_E_INVALID || r == FL_E_TOO_BIG)
@@ -375,6 +377,7 @@ static int move(struct cli_common *common, struct fl_placement_task *task, char 
         fl_placement_write_changed(table, fl_str_from(args[0]),
                                    (struct fl_str){(char *)homes.data, homes.len}, &text);
         fl_buf_put_u8(&text, 0);
+        task->base_checksum = fl_placement_checksum(table);
         code = apply_text(common, task, (char *)text.data, false);
     } else if (code == 0) {
         code = report(common, FL_E_INVALID,

@@ -1,11 +1,19 @@
 #include "cli/placement/placement_file.h"
 
+#include <ctype.h>
+#include <inttypes.h>
+#include <string.h>
+
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/endpoint.h"
 #include "base/error.h"
 #include "base/value.h"
 #include "base/words.h"
+#include "placement/moves/driver.h"
+
+/* A comment, so that every release can read the file. */
+static const char checksum_label[] = "# checksum ";
 
 /* The kinds before CLUSTER have one line each. */
 enum line_kind { TABLE, VERSION, FLOOR, COORDINATOR, CLUSTER, PREFIX, NAME, N_KINDS };
@@ -165,6 +173,21 @@ int cli_placement_file_read(struct fl_str content, bool has_tls, struct fl_warni
     return r;
 }
 
+uint64_t cli_placement_file_checksum(struct fl_str content)
+{
+    const char *label = memmem(content.data, content.len, checksum_label, strlen(checksum_label));
+    struct fl_str digits;
+    uint64_t checksum;
+
+    if (label == NULL)
+        return 0;
+    digits = (struct fl_str){label + strlen(checksum_label), 0};
+    while (digits.data + digits.len < content.data + content.len &&
+           isdigit((unsigned char)digits.data[digits.len]))
+        digits.len++;
+    return fl_str_to_number(digits, UINT64_MAX, &checksum) ? checksum : 0;
+}
+
 static const char *write_line(void *file, const struct fl_word *words, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
@@ -184,5 +207,7 @@ void cli_placement_file_write(const struct fl_placement *table, struct fl_buf *f
 
     fl_placement_write(table, &stored);
     FL_REQUIRE(fl_words_each_line((char *)stored.data, stored.len, write_line, file, why) == FL_OK);
+    if (table->now.names.n != 0)
+        fl_buf_printf(file, "%s%" PRIu64 "\n", checksum_label, fl_placement_checksum(table));
     fl_buf_deinit(&stored);
 }

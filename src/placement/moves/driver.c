@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "placement/moves/internal.h"
 
 /* Attempts while other drivers change the table. */
@@ -477,10 +478,26 @@ static int raise_first_floor(struct driver *d)
     return r < 0 ? r : fl_driver__read_table(d);
 }
 
+uint64_t fl_placement_checksum(const struct fl_placement *table)
+{
+    struct fl_buf text = FL_BUF_INIT;
+    uint64_t checksum;
+
+    for (unsigned i = 0; i < table->n_clusters; i++)
+        fl_placement_write_cluster(&table->clusters[i], &text);
+    fl_placement_write_prefixes(table, &table->now, false, &text);
+    checksum = fl_hash_siphash((struct fl_hash_key){.k0 = table->id}, text.data, text.len);
+    fl_buf_deinit(&text);
+    return checksum | 1;
+}
+
 /* Another operator's change must not be undone. A removal of clusters follows the two versions of
  * the move that empties them, which an earlier run may have made. */
-static int check_base(const struct driver *d, bool is_move)
+static int check_base(struct driver *d, bool is_move)
 {
+    if (d->table->version > d->wanted->version &&
+        fl_placement_checksum(d->table) == d->task->base_checksum)
+        d->base = d->table->version;
     if (d->table->version == d->base || (!is_move && d->table->version == d->wanted->version + 2 &&
                                          d->wanted->n_clusters < d->table->n_clusters))
         return FL_OK;

@@ -81,6 +81,10 @@ struct fl_placement_ops {
     int (*check_large)(void *ctx, const struct fl_placed_cluster *cluster, char *why);
 };
 
+/* Of what an operator can edit, and of the table's ID. `sync` changes none of that when it moves
+ * names that stayed, although it makes new versions. Never 0. */
+uint64_t fl_placement_checksum(const struct fl_placement *table);
+
 /* What the operator wants. Without `wanted` and `replacements`, the driver brings all clusters to
  * the same table, completes an open move, and moves names that stayed. */
 struct fl_placement_task {
@@ -89,6 +93,9 @@ struct fl_placement_task {
      * unless the current table has the same content, so that a task can be repeated. IDs of its
      * clusters may be missing, and are read. */
     const struct fl_placement *wanted;
+    /* Of the table that `wanted` was edited from; 0: unknown. A later version with this checksum
+     * does not outdate `wanted`. */
+    uint64_t base_checksum;
     /* Names of lost clusters, each with the endpoints of a restored or empty one. */
     const struct fl_placed_cluster *replacements;
     unsigned n_replacements;

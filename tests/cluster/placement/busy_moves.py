@@ -198,6 +198,43 @@ class Stayed(Busy):
         self.assertEqual((stayed["count"], len(stayed["names"]), stayed["names"][1]["client"]), (23, 20, "alice"))
 
 
+class Edits(Busy):
+    """The timer moves a name between `show` and `apply`."""
+
+    def setUp(self):
+        super().setUp()
+        held = self.alice.acquire("job/a").token
+        self.move_at_once()
+        self.shown = self.eu.tool("placement", "show").stdout
+        self.alice.release("job/a", held)
+        self.do(TIMER)
+        self.assertNotIn("\nname ", self.table())
+
+    def apply_edit(self, text):
+        return self.eu.tool("placement", "apply", "-", input=text + "prefix mine/ us\n", check=False)
+
+    def assert_outdated(self, text):
+        before = self.table()
+        self.assertIn("repeat your edit", self.apply_edit(text).stderr)
+        self.assertEqual(self.table(), before)
+
+    def test_the_timer_does_not_outdate_a_file_that_has_its_checksum(self):
+        self.assert_outdated(re.sub("#.*", "", self.shown))
+        self.assertEqual(self.apply_edit(self.shown.replace("\n", "\r\n")).returncode, 0)
+        self.assertIn("prefix mine/ us\n", self.table())
+        self.assertEqual(self.eu.tool("placement", "show").stdout, self.table())
+        self.assertNotIn("\nname ", self.table())
+
+    def test_a_prefix_of_another_operator_does(self):
+        self.do("fencelock placement move theirs/ us")
+        self.assert_outdated(self.shown)
+
+    def test_a_url_of_another_operator_does(self):
+        theirs = re.sub(r"(?m)^(cluster us \S+).* id=", r"\1 http://127.0.0.1:1 id=", self.table())
+        self.eu.tool("placement", "apply", "-", input=theirs)
+        self.assert_outdated(self.shown)
+
+
 class Signals(Busy):
     def open_move(self, arguments):
         command = self.begin(f"{arguments} --wait 10m --timeout 10m")
