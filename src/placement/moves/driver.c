@@ -491,13 +491,17 @@ uint64_t fl_placement_checksum(const struct fl_placement *table)
     return checksum | 1;
 }
 
+/* Whether the versions since the operator read the table have only moved names that stayed. */
+static bool has_only_synced(const struct driver *d)
+{
+    return d->task->wanted != NULL && d->table->version > d->task->wanted->version &&
+           fl_placement_checksum(d->table) == d->task->base_checksum;
+}
+
 /* Another operator's change must not be undone. A removal of clusters follows the two versions of
  * the move that empties them, which an earlier run may have made. */
-static int check_base(struct driver *d, bool is_move)
+static int check_base(const struct driver *d, bool is_move)
 {
-    if (d->table->version > d->wanted->version &&
-        fl_placement_checksum(d->table) == d->task->base_checksum)
-        d->base = d->table->version;
     if (d->table->version == d->base || (!is_move && d->table->version == d->wanted->version + 2 &&
                                          d->wanted->n_clusters < d->table->n_clusters))
         return FL_OK;
@@ -672,6 +676,8 @@ static int advance(struct driver *d, bool *may_move_stayed, bool *ret_done)
         return create_table(d);
     if (fl_placement_is_moving(d->table))
         return finish_move(d);
+    if (has_only_synced(d))
+        d->base = d->table->version;
     if (d->wanted != NULL && !is_interrupted(d))
         return approach(d);
     r = d->has_changed ? fl_driver__copy(d, UINT32_MAX) : fl_driver__copy_to_outdated(d);

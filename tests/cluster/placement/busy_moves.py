@@ -127,6 +127,20 @@ class Stayed(Busy):
         self.assertEqual(sync.wait(PATIENCE), 0)
         self.assertNotIn("\nname ", self.table())
 
+    def test_the_timer_does_not_outdate_the_removal_of_a_cluster_whose_names_stayed(self):
+        self.move_at_once()
+        carol = Session(self.us, ttl_ms=LONG_MS, client="carol")
+        self.addCleanup(carol.crash)
+        held = {name: carol.acquire(name).token for name in ("job/a", "job/b")}
+        self.eu.tool("placement", "apply", "-", "--wait", "0",
+                     input=re.sub(r"(?m)^(prefix \S+) .*", r"\1 eu", self.table()))
+        edited = re.sub(r"(?m)^(cluster us|name) .*", "", self.eu.tool("placement", "show").stdout)
+        carol.release("job/a", held["job/a"])
+        self.do(TIMER)
+        carol.release("job/b", held["job/b"])
+        self.eu.tool("placement", "apply", "-", input=edited)
+        self.assertNotIn("cluster us", self.table())
+
     def test_the_timer_lets_a_pool_drain_and_finishes_for_a_killed_command(self):
         held = [(each, each.acquire("job/pool", mode="COUNTED", limit=8)) for each in (self.alice, self.session("bob"))]
         self.move_at_once()
