@@ -19,7 +19,7 @@
 
 static void update_health(struct fl_gateway *gateway)
 {
-    bool is_serving = fl_router_has_leader(gateway->router) && !gateway->is_draining;
+    bool is_serving = fl_router_has_leader(gateway->router) && !gateway->is_drain_announced;
 
     if (is_serving == gateway->is_serving)
         return;
@@ -349,12 +349,18 @@ void fl_gateway_note_removal(struct fl_gateway *gateway)
     fl_gateway_begin_stop(gateway);
 }
 
+void fl_gateway_announce_drain(struct fl_gateway *gateway)
+{
+    gateway->is_drain_announced = true;
+    update_health(gateway);
+}
+
 void fl_gateway_drain(struct fl_gateway *gateway, unsigned grace_ms, void (*done)(void *ctx),
                       void *ctx)
 {
     fl_gateway_begin_stop(gateway);
+    fl_gateway_announce_drain(gateway);
     gateway->is_draining = true;
-    update_health(gateway);
     fl_router_flush_delayed(gateway->router, fl_loop_now_ms(gateway->loop));
     end_long_calls(gateway, FL_REASON_SHUTTING_DOWN);
     fl_rpc_server_drain(gateway->server, grace_ms, done, ctx);
@@ -364,7 +370,7 @@ void fl_gateway_free(struct fl_gateway *gateway)
 {
     if (gateway == NULL)
         return;
-    gateway->is_stopping = gateway->is_draining = true;
+    gateway->is_stopping = gateway->is_drain_announced = gateway->is_draining = true;
     fl_timer_clear(gateway->loop, &gateway->tick);
     if (gateway->server != NULL)
         fl_rpc_server_free(gateway->server); /* ends all calls first */

@@ -93,6 +93,8 @@ int fl_gateway_link_frame(struct fl_gateway *gateway, unsigned link, const void 
 void fl_gateway_begin_stop(struct fl_gateway *gateway);
 /* The same, because this process's node was removed from its cluster. */
 void fl_gateway_note_removal(struct fl_gateway *gateway);
+/* Fails Health/Watch from now on, but still serves all calls. */
+void fl_gateway_announce_drain(struct fl_gateway *gateway);
 /* Ends streams and watches with UNAVAILABLE, reason SHUTTING_DOWN. Other calls get `grace_ms` to
  * finish. Then calls `done` once; keep the links until then. With NULL for `done`, a later call may
  * set it. */

@@ -94,10 +94,11 @@ struct fl_gateway {
     struct fl_gateway_link links[FL_ROUTER_LINKS_MAX];
     struct fl_timer tick;
     uint32_t leaderless_ms;
-    bool is_serving;  /* as reported by the health service */
-    bool is_stopping; /* it still serves, but clients should prefer another gateway */
-    bool is_draining; /* the last part of a stop */
-    bool is_removed;  /* the cause of the stop: its node has left the cluster */
+    bool is_serving;         /* as reported by the health service */
+    bool is_stopping;        /* it still serves, but clients should prefer another gateway */
+    bool is_drain_announced; /* it still serves, but Health/Watch fails */
+    bool is_draining;        /* the last part of a stop */
+    bool is_removed;         /* the cause of the stop: its node has left the cluster */
     void (*members)(void *ctx, struct fl_str members);
     void *members_ctx;
     uint64_t members_index; /* log index of the last reported change */

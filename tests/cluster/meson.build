@@ -173,6 +173,7 @@ endforeach
 
 # In these, many TLS handshakes or thousands of kills must be over before a lease ends.
 need_idle_machine = ['certificate_rotation', 'endings_of_crowds', 'small_servers']
+need_idle_machine += 'drain_warnings' # it must connect within a quarter of a second
 
 # With a command of their own: that command, its seconds, what else it needs, and more suites.
 foreach name, spec : {
@@ -187,7 +188,8 @@ foreach name, spec : {
     'floods': [files('gateway/floods.py'), 40, bench_programs, 'long'],
     'small_servers': [files('daemon/small_servers.py'), 300, bench_programs, 'long'],
     'planned_changes': [[files('gateway/planned_changes.py'), '-k', 'test_stop', '-k', 'test_removal'], 45, [], []],
-    'planned_changes_long': [files('gateway/planned_changes.py'), 240, [], 'long'],
+    'planned_changes_long': [[files('gateway/planned_changes.py'), 'PlannedChanges', 'Waiters'], 240, [], 'long'],
+    'drain_warnings': [[files('gateway/planned_changes.py'), 'Warnings'], 25, [], 'long'],
     'ageing': [[files('../age'), '--steps', '25'], 120, fencelock_lib, 'long'],
     'proxies': [files('gateway/proxies.py'), 120, [], 'long'],
     'disk_plan': [files('store/disk_plan.py'), 120, daemon_bugs, 'long'],

@@ -10,6 +10,9 @@ import tempfile
 import time
 import unittest
 
+import grpc
+
+from cluster.daemon.hand_over import NOT_SERVING
 from cluster.gateway.plain_holders import TTL_S, Grpcio, GrpcioWithHealthChecks, Json, tls_of
 from cluster.gateway.proxies import from_page
 from cluster.security.connection_limits import PREFACE, call, outcome
@@ -182,6 +185,32 @@ class Waiters(unittest.TestCase):
         results = [[turn.result(PATIENCE) for turn in turns[name]] for name in names]
         self.assertEqual(results, [sorted(queue) for queue in results])
         self.assertEqual(max(interruptions for queue in results for _, interruptions in queue), 1)
+
+
+class Warnings(unittest.TestCase):
+    """A gRPC library needs a moment to act on NOT_SERVING. Until then, it would send its retries to the same node."""
+
+    def check(self, change, nodes):
+        pool = self.enterContext(concurrent.futures.ThreadPoolExecutor())
+        deployment = self.enterContext(Deployment())
+        deployment.start(nodes)
+        channel = self.enterContext(grpc.insecure_channel(deployment.servers[0].grpc))
+        watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", 2 * PATIENCE)
+        next(watch)
+        changing = pool.submit(change, deployment)
+        with self.assertRaises(grpc.RpcError):
+            for status in watch:
+                with socket.socket() as link:
+                    host, port = deployment.servers[0].grpc.split(":")
+                    last = status, link.connect_ex((host, int(port)))
+        changing.result()
+        self.assertEqual(last, (NOT_SERVING, 0), "the port must still be open at the warning")
+
+    def test_before_a_stop(self):
+        self.check(Deployment.stop, 3)
+
+    def test_before_a_removal(self):
+        self.check(Deployment.remove, 4)
 
 
 if __name__ == "__main__":
