@@ -1,7 +1,8 @@
 #include "cli/placement/placement_file.h"
 
-#include <ctype.h>
 #include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
@@ -13,7 +14,7 @@
 #include "placement/moves/driver.h"
 
 /* A comment, so that every release can read the file. */
-static const char checksum_label[] = "# checksum ";
+#define CHECKSUM_LABEL "# checksum "
 
 /* The kinds before CLUSTER have one line each. */
 enum line_kind { TABLE, VERSION, FLOOR, COORDINATOR, CLUSTER, PREFIX, NAME, N_KINDS };
@@ -175,17 +176,14 @@ int cli_placement_file_read(struct fl_str content, bool has_tls, struct fl_warni
 
 uint64_t cli_placement_file_checksum(struct fl_str content)
 {
-    const char *label = memmem(content.data, content.len, checksum_label, strlen(checksum_label));
-    struct fl_str digits;
+    char *text = memcpy(fl_xcalloc(content.len + 1, 1), content.data, content.len), digits[21] = "";
+    const char *comment = strchr(text, '#');
     uint64_t checksum;
 
-    if (label == NULL)
-        return 0;
-    digits = (struct fl_str){label + strlen(checksum_label), 0};
-    while (digits.data + digits.len < content.data + content.len &&
-           isdigit((unsigned char)digits.data[digits.len]))
-        digits.len++;
-    return fl_str_to_number(digits, UINT64_MAX, &checksum) ? checksum : 0;
+    while (comment != NULL && sscanf(comment, CHECKSUM_LABEL "%20[0-9]", digits) != 1)
+        comment = strchr(comment + 1, '#');
+    free(text);
+    return fl_str_to_number(fl_str_from(digits), UINT64_MAX, &checksum) ? checksum : 0;
 }
 
 static const char *write_line(void *file, const struct fl_word *words, size_t n)
@@ -208,6 +206,6 @@ void cli_placement_file_write(const struct fl_placement *table, struct fl_buf *f
     fl_placement_write(table, &stored);
     FL_REQUIRE(fl_words_each_line((char *)stored.data, stored.len, write_line, file, why) == FL_OK);
     if (table->now.names.n != 0)
-        fl_buf_printf(file, "%s%" PRIu64 "\n", checksum_label, fl_placement_checksum(table));
+        fl_buf_printf(file, CHECKSUM_LABEL "%" PRIu64 "\n", fl_placement_checksum(table));
     fl_buf_deinit(&stored);
 }

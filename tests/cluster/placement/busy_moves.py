@@ -234,7 +234,7 @@ class Edits(Busy):
 
     def test_the_timer_does_not_outdate_a_file_that_has_its_checksum(self):
         self.assert_outdated(re.sub("#.*", "", self.shown))
-        self.assertEqual(self.apply_edit(self.shown.replace("\n", "\r\n")).returncode, 0)
+        self.assertEqual(self.apply_edit(self.shown.replace("\n", "\r\n").replace(" ", " \t ")).returncode, 0)
         self.assertIn("prefix mine/ us\n", self.table())
         self.assertEqual(self.eu.tool("placement", "show").stdout, self.table())
         self.assertNotIn("\nname ", self.table())
