@@ -212,6 +212,14 @@ class Warnings(unittest.TestCase):
     def test_before_a_removal(self):
         self.check(Deployment.remove, 4)
 
+    def test_before_the_stop_of_a_node_that_was_just_removed(self):
+        def change(deployment):
+            deployment.remove()
+            time.sleep(1)
+            deployment.stop()
+
+        self.check(change, 4)
+
 
 if __name__ == "__main__":
     unittest.main()
