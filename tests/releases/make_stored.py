@@ -223,7 +223,29 @@ class ReturnsStory(LimitsStory):
             self.stub.ReleaseLease(lease_id=lease, unused=kind == "unused")
 
 
+class LossesStory(ReturnsStory):
+    """Also the lost locks that a client gave up. Story.end_holds() has lost three more."""
+
+    def __init__(self, address, prefix):
+        super().__init__(address, prefix)
+        request, requests = lock_pb2.OpenSessionRequest, queue.Queue()
+        answers = self.stub.open_session(iter(requests.get, None))
+        self.open_calls.append(answers)
+
+        def ask(kind, **message):
+            requests.put(request(**message))
+            return next(getattr(answer, kind) for answer in answers if answer.HasField(kind))
+
+        ask("opened", open={"options": {"client": prefix + "quitter", "ttl_ms": HOUR_MS}})
+        for number, why in enumerate(["UNANSWERED", "NO_PROGRESS"], 1):
+            lock = {"name": self.name(why.lower()), "request_id": number}
+            token = ask("acquired", acquire=lock).response.token
+            ask("released", release={**lock, "token": token}, give_up=why)
+
+
 def tell_story(commit, address, prefix):
+    if stored.has_losses(commit):
+        return LossesStory(address, prefix)
     if stored.has_returns(commit):
         return ReturnsStory(address, prefix)
     if stored.has_limits(commit):
@@ -242,6 +264,8 @@ def facts_of(commit, stub, names):
         facts["limits"] = stored.observe_limits(stub, names)
     if stored.has_returns(commit):
         facts["has_returns"] = True
+    if stored.has_losses(commit):
+        facts["losses"] = stored.observe_losses(stub)
     return facts
 
 

@@ -9,6 +9,7 @@ import contextlib
 import hashlib
 import json
 import os
+import pathlib
 import subprocess
 
 import released
@@ -135,6 +136,22 @@ def observe_limits(stub, names):
 
 def has_returns(commit):
     return commit in released.commits(since=released.RETURNS_SINCE)
+
+
+def has_losses(commit):
+    return commit in released.commits(since=released.LOSSES_SINCE)
+
+
+def observe_losses(stub):
+    """The list of lost locks, without the sentences for people."""
+    fields = "name", "token", "at_unix_ms", "client", "identity", "cause", "ttl_ms", "outage_ms", "by", "reason"
+    return [{field: getattr(loss, field) for field in fields} for loss in stub.ListLosses(timeout=PATIENCE).losses]
+
+
+def await_saved_loss(bed, name):
+    """Nodes write the file in the background, so a kill could lose the line."""
+    files = [pathlib.Path(data(bed, i), "lost-locks") for i in bed.alive()]
+    rig.wait_for(lambda: all(file.exists() and name in file.read_text() for file in files), f"the saved loss of {name}")
 
 
 def waiting_lease(part, client):

@@ -76,6 +76,9 @@ class StoredData(unittest.TestCase):
         if "has_returns" in facts:
             for part in "snapshot", "tail":
                 self.assert_only_the_used_lease_left_a_minimum_hold(stub, part)
+        if "losses" in facts:  # only the former leader has those that a client gave up
+            wait_for(lambda: not stub.ListLosses(timeout=PATIENCE).missing_nodes, "the links to all nodes")
+            self.assertEqual(stored.observe_losses(stub), facts["losses"])
 
     def assert_leases_work(self, stub, facts, part):
         lease, leased_set, ended = (stored.lease_id(f"{part}/{name}")
