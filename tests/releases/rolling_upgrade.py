@@ -1,10 +1,13 @@
 """A cluster of the last release is upgraded node by node, under load."""
 import subprocess
+import time
 import unittest
 
 import released
 from rig import DAEMON, TOOL, Bed, wait_for
 from rig.sessions import contending_clients
+
+ELECTION_TIMEOUT = 0.5
 
 
 def released_bed():
@@ -17,6 +20,7 @@ def restart(bed, i, program):
     assert bed.terminate(i) == 0
     bed.programs[i] = program
     bed.start(i)
+    time.sleep(ELECTION_TIMEOUT)  # a node grants no vote for this long, so a transfer could elect the wrong node
 
 
 def member(bed, i):
