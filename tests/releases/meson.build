@@ -16,6 +16,7 @@ foreach name, needs : {
     'conversion_live': [['releases', 'long'], 120, []],
     'released_neighbours': [['releases', 'long'], 30, []],
     'rolling_upgrade': [['releases', 'long'], 120, []],
+    'roll_back': [['releases', 'long'], 60, []],
     'upgrade_kinds': [['releases', 'long'], 120, []],
     'older_tools': [['releases', 'long'], 120, []],
     'mixed_disks': [['releases', 'long'], 30, diskbox],
