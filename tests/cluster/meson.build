@@ -186,6 +186,7 @@ foreach name, spec : {
     'interrupted_replacements': [[files('placement/busy_moves.py'), 'Replacements'], 30, [], 'long'],
     'gateway_fast_tier': [files('gateway/fast_tier.py'), 10, [], []],
     'floods': [files('gateway/floods.py'), 40, bench_programs, 'long'],
+    'daemon_threads': [files('daemon/daemon_threads.py'), 60, [], 'long'],
     'small_servers': [files('daemon/small_servers.py'), 300, bench_programs, 'long'],
     'planned_changes': [[files('gateway/planned_changes.py'), '-k', 'test_stop', '-k', 'test_removal'], 45, [], []],
     'planned_changes_long': [[files('gateway/planned_changes.py'), 'PlannedChanges', 'Waiters'], 240, [], 'long'],
@@ -246,7 +247,7 @@ foreach name, seconds : {'clusters': 10, 'regions': 20}
         suite: 'cluster', timeout: 300, priority: seconds)
 endforeach
 
-# libfencelock's threads. Here for 10 s and as this build is; tests/sdk-soak for long, under ThreadSanitizer.
+# libfencelock's threads, for 10 s. tests/sdk-soak runs them for long.
 test('sdk_threads', python,
     args: [files('../sdk-soak'), '--seconds', '10', '--threads', '64'],
     env: rig_environment + {'FENCELOCK_SDK_THREADS': sdk_threads.full_path()},
