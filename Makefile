@@ -5,7 +5,7 @@ DIR ?= $(if $(FENCELOCK_DIR),$(FENCELOCK_DIR),run)
 
 # The targets share apt and one build directory. Ninja uses all processors anyway.
 .NOTPARALLEL:
-.PHONY: build deps run check test test-extra test-all browser-test site demo lint format bench scale sim soak fuzz torture compare clients develop coverage dist packages release-check clean
+.PHONY: build deps run check test test-extra test-safety test-all browser-test site demo lint format bench scale sim soak fuzz torture compare clients develop coverage dist packages release-check clean
 
 # Each target installs and builds only what it needs. scripts/install-deps lists its packages, and an alias_target() in a
 # meson.build its programs: both under the name of the target. scripts/try-targets tries each on a new Debian.
@@ -49,7 +49,12 @@ test-extra:
 	$(if $(SUITE),@target=$$(scripts/run-tests --needs extra $(SUITE)) && scripts/install-deps $$target)
 	@scripts/run-tests extra $(SUITE)
 
-# Before a release: both, and the long tests (SUITE as above). CONTINUE=1: only those that have not passed on this tree.
+# The long tests against two holders, lost data and memory errors, in an hour (tests/safety.txt; as root; SUITE as above).
+test-safety:
+	$(install)
+	@scripts/run-tests safety $(SUITE)
+
+# Every test, beginning with those of test-safety (SUITE as above). CONTINUE=1: only those that have failed or not run.
 test-all:
 	$(install)
 	@scripts/run-tests all $(SUITE)
@@ -95,7 +100,7 @@ packages:
 	@packaging/kubernetes/build $(BUILD)/packages/kubernetes
 	@scripts/packages $(ARCH)
 
-# What must hold before a release, after `make test-all` (as root; docs/internals/extending.md). CHECKS: only these.
+# What must hold before a release, after `make test-safety` (as root; docs/internals/extending.md). CHECKS: only these.
 # CONTINUE as above.
 release-check:
 	$(install)

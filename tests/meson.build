@@ -1,5 +1,6 @@
 # A test's `priority` is the number of seconds that it takes: the longest start first.
-# `make test` runs what core.txt names, and `make test-extra` the rest. The suite `long` runs in `make test-all` only.
+# `make test` runs what core.txt names, and `make test-extra` the rest. The suite `long` runs only in `make test-all`, and
+# in `make test-safety` where safety.txt names it.
 
 # Only the programs that use one of these libraries need it: `make sim` configures the tests without them. Reading the list
 # of Debian's packages makes Meson look again after each installation.

@@ -21,16 +21,18 @@ if get_option('tests')
     test('selects_nothing', find_program('python3'), args: ['-m', 'unittest', '-k', 'mistyped'])
 endif
 """
-# Each test notes its run. `hangs` waits while the file `hang` exists.
+# Each test notes its run. `hangs` waits while the file `hang` exists, and `end-of-NAME` has a test's last commands.
 IN_PARTS = """project('small', 'c')
 foreach name, suite : {'net_loop': 'unit', 'core_order': 'unit', 'kinds': 'cluster', 'hangs': 'long'}
     test(name, find_program('note'), args: name, suite: suite)
 endforeach
 """
+SAFETY = "tsan:net_loop asan:core_order asan:kinds\n"
 NOTE = """#!/bin/sh
 echo "${PWD##*/}/$1" >>../../ran
 while [ "$1" = hangs ] && [ -e ../../hang ]; do sleep 1; done
 [ ! -e ../../daemon ] || ../../daemon 2>/dev/null || true
+[ ! -e "../../end-of-$1" ] || . "../../end-of-$1"
 """
 UNIT_TEST = f"{BUILD}/tests/unit/test_client_contract"
 
@@ -58,7 +60,8 @@ class SmallProject(unittest.TestCase):
 
 
 class RunTests(SmallProject):
-    copied = "scripts/run-tests", "scripts/check-build", "tests/rig/user_settings.py", "Makefile"
+    copied = ("scripts/run-tests", "scripts/result_record.py", "scripts/check-build", "tests/rig/user_settings.py",
+              "tests/safety.txt", "Makefile")
 
     def setUp(self):
         super().setUp()
@@ -107,6 +110,7 @@ class Committed(SmallProject):
         self.call("git", "add", ".")
         self.call("git", "-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "--no-gpg-sign", "-mall")
         self.notes = self.write("../ran", "")
+        self.head = self.call("git", "rev-parse", "--short=8", "HEAD").stdout.strip()
 
     def ran(self):
         """Since the last call."""
@@ -127,28 +131,53 @@ class Committed(SmallProject):
         return said
 
 
-class TestAll(Committed):
-    copied = *RunTests.copied, "scripts/tree-id", ".gitignore"
-    command = "scripts/run-tests", "all"
+class InParts(Committed):
+    copied = *RunTests.copied, "scripts/tree-id", "scripts/release-check", "tests/releases/commits", ".gitignore"
 
     def setUp(self):
         super().setUp()
         self.write("meson.build", IN_PARTS)
         self.write("tests/core.txt", "unit\n")
+        self.write("tests/safety.txt", SAFETY)
         self.write("meson_options.txt", "option('tests', type: 'boolean')")
         self.write("note", NOTE).chmod(0o755)
         self.commit()
+
+
+class TestAll(InParts):
+    command = "scripts/run-tests", "all"
 
     def test_parts_and_an_interrupted_run_add_up_to_the_whole(self):
         self.assertIn("not run (build): hangs\n", self.call(*self.command, "unit", "cluster").stdout)
         self.assertEqual(self.ran(), ["build-asan/core_order", "build-asan/kinds", "build-asan/net_loop",
                                       "build-tsan/net_loop", "build/core_order", "build/kinds", "build/net_loop"])
-        self.assertRegex(self.interrupt(*self.command), r"\(build\): hangs\n.*\n7 passed, 0 failed, 1 not run\n$")
+        self.assertRegex(self.interrupt(*self.command), r"\(build\): hangs\n.*\n.*\n7 passed, 0 failed, 1 not run\n$")
         self.assertIn("\n8 passed, 0 failed\n", self.call(*self.command, CONTINUE="1").stdout)
         self.assertEqual(self.ran(), ["build/hangs"] * 2)
-        self.write("new.c", "")
-        self.call(*self.command, CONTINUE="1")
-        self.assertEqual(len(self.ran()), 8)
+
+    def test_after_an_edit_it_continues_and_keeps_earlier_results_apart(self):
+        failure = self.write("../end-of-hangs", "exit 1")
+        self.assertIn("8 tests to run: expect about 1 min", self.call(*self.command, code=1).stdout)
+        self.assertCountEqual(self.notes.read_text().split()[:3],
+                              ["build-asan/core_order", "build-asan/kinds", "build-tsan/net_loop"])
+        self.ran()
+        failure.unlink()
+        new = self.write("new.c", "")
+        said = self.call(*self.command, CONTINUE="1").stdout
+        self.assertEqual(self.ran(), ["build/hangs"])
+        self.assertIn(f"not run since {self.head}, where they passed (build): core_order kinds net_loop\n", said)
+        self.assertIn("\n1 passed, 0 failed, 7 with only an earlier result\n", said)
+        new.unlink()
+        self.assertIn(f"since {self.head} with uncommitted changes, where they passed (build): hangs\n",
+                      self.call(*self.command, CONTINUE="1").stdout)
+
+    def test_neither_a_failure_nor_a_part_of_the_cases_leaves_a_result(self):
+        self.call(*self.command, "hangs", STORY="one")
+        self.call(*self.command, "hangs", CONTINUE="1")
+        self.write("../end-of-hangs", "exit 1")
+        self.call(*self.command, "hangs", code=1)
+        self.call(*self.command, "hangs", code=1, CONTINUE="1")
+        self.assertEqual(self.ran(), ["build/hangs"] * 4)
 
     def test_each_short_test_belongs_to_one_of_the_two_targets(self):
         self.write("meson.build", IN_PARTS.replace("{", "{'a': 'lint', 'b': 'bugs', 'c': ['cluster', 'tooling'], "))
@@ -178,10 +207,39 @@ class TestAll(Committed):
         self.assertIn("stack-buffer-overflow", self.call(*self.command, "kinds", code=1).stdout)
 
 
+class TestSafety(InParts):
+    command = "scripts/run-tests", "safety"
+
+    def is_enough_for_a_release(self):
+        return "ok      safety" in self.call("scripts/release-check", "safety", code=None, CONTINUE="1").stdout
+
+    def test_it_runs_its_list_in_one_piece_and_no_short_test(self):
+        self.write("meson.build", IN_PARTS.replace("{", "{'short': 'sim', 'deep': ['sim', 'long'], "))
+        self.write("tests/safety.txt", SAFETY + "sim")
+        self.commit()
+        self.call(*self.command, "sim")
+        self.assertEqual(self.ran(), ["build/deep"])
+        self.assertFalse(self.is_enough_for_a_release())
+        self.assertRegex(self.call(*self.command, CONTINUE="1").stdout,
+                         rf"\ncommit {self.head}, \d+ min \d+ s, nothing skipped\n4 passed, 0 failed\n$")
+        self.assertEqual(self.ran(), ["build-asan/core_order", "build-asan/kinds", "build-tsan/net_loop", "build/deep"])
+        self.assertTrue(self.is_enough_for_a_release())
+        self.write("new.c", "")
+        self.assertFalse(self.is_enough_for_a_release())
+
+    def test_a_skipped_test_or_case_is_a_failure(self):
+        self.call(*self.command)
+        self.write("../end-of-kinds", "exit 77")
+        self.write("../end-of-net_loop", "echo 'OK (skipped=2)'")
+        self.assertRegex(self.call(*self.command, code=1).stdout,
+                         r"skipped: 2 of the cases of net_loop\nskipped: kinds\n(.*\n){3}1 passed, 2 failed\n$")
+        self.assertFalse(self.is_enough_for_a_release())
+
+
 class ReleaseCheck(Committed):
     copied = "scripts/release-check", "scripts/tree-id", ".gitignore", "meson.build", "tests/releases/commits"
 
-    def test_it_continues_with_what_has_not_passed_on_this_tree(self):
+    def test_it_continues_with_what_has_failed_or_not_run(self):
         self.write("note", NOTE).chmod(0o755)
         self.write("scripts/try-targets", """#!/bin/sh
             [ "$1" != --list ] || exec printf '%s\\n' passes fails hangs
@@ -194,8 +252,21 @@ class ReleaseCheck(Committed):
         self.call(*command, code=1, CONTINUE="1")
         self.assertEqual(self.ran(), every[:2])
         self.write("meson.build", "")
-        self.call(*command, code=1, CONTINUE="1")
+        self.assertIn(f"not run since {self.head}, where they passed: make-passes make-hangs\n",
+                      self.call(*command, code=1, CONTINUE="1").stdout)
+        self.assertEqual(self.ran(), every[:1])
+        self.assertNotIn("not run since", self.call(*command, code=1).stdout)
         self.assertEqual(self.ran(), every)
+
+    def test_a_check_of_earlier_downloads_is_an_earlier_result(self):
+        for program in "scripts/try-targets", "tests/python":
+            self.write(program, "#!/bin/sh\n").chmod(0o755)
+        self.write("Makefile", "build:\n")
+        self.commit()
+        self.call("scripts/release-check", "dist")
+        self.write("new.c", "")
+        self.assertIn(f"not run since {self.head}, where they passed: dist downloads\n",
+                      self.call("scripts/release-check", "dist", "downloads", CONTINUE="1").stdout)
 
 
 class Format(SmallProject):

@@ -106,6 +106,13 @@ class Selected(unittest.TestCase):
                  for word in (test["name"], *test["suite"])}
         self.assertEqual(set(re.sub("#.*", "", tree.read("tests/core.txt")).split()) - words, set())
 
+    def test_the_safety_list_names_only_long_or_sanitized_tests_that_exist(self):
+        tests = introspect("tests")
+        words = {word.split(":")[-1] for test in tests if "fencelock:long" in test["suite"]
+                 for word in (test["name"], *test["suite"])}
+        words |= {f"{sanitizer}:{test['name']}" for test in tests for sanitizer in ("asan", "tsan")}
+        self.assertEqual(set(re.sub("#.*", "", tree.read("tests/safety.txt")).split()) - words, set())
+
     def test_it_can_fail(self):
         cases = "class A(Case):\n    def test_a(self): pass\nclass B(Case):\n    def test_b(self): pass\n"
         self.assertEqual(unreached({"t/a.py": "import b", "t/b.py": cases, "t/c.py": cases}, {"t/a.py"}), ["t/c.py"])

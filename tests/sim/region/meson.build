@@ -46,7 +46,7 @@ museum = executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c'
     dependencies: [region_dep, cmocka])
 test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 
-# Fixed seeds: a failure is always the fault of the change. `make test-all`, `make sim` and `make soak` take fresh ones.
+# Fixed seeds: a failure is always the fault of the change. `make test-safety`, `make sim` and `make soak` take fresh ones.
 test('fencelock_sim', fencelock_sim, args: ['3', '--seeds', '6', '--quiet'], suite: 'sim', timeout: 600, priority: 15)
 test('fencelock_sim_long', fencelock_sim, args: ['9', '--seeds', '52', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 80)
@@ -65,14 +65,14 @@ test('fencelock_sim_early_wake', fencelock_sim, args: ['1798685149281', '--plot'
 test('fencelock_sim_kept_seal', fencelock_sim, args: ['1798794212128', '--plot', 'fast', '--quiet'], suite: 'sim', timeout: 120)
 # Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762', '1798509082949', '1800002000012']
-    test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--plot', 'faults', '--quiet'], suite: ['sim', 'long'], timeout: 120)
+    test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--plot', 'faults', '--quiet'], suite: 'sim', timeout: 120)
 endforeach
 # The table of seeded bugs: which seed finds each, or which other test.
 bug_finders = [crash_bugs, explore, museum]
 foreach name, program : unit_programs
     bug_finders += program
 endforeach
-test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 1200, priority: 160)
+test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 2400, priority: 1050)
 # Those of operators, zones and fast locks that no story has, and that the first seeds find.
 foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS', 'FAILOVER_ONE_AT_A_TIME',
         'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT']
