@@ -12,7 +12,6 @@ foreach name, module : {'go': go_package.full_path(), 'go-pure': meson.project_s
         depends: go_installed, # fills Go's cache, and changes with the package
         command: [files('players/build-go'), module, '@INPUT@', '@OUTPUT@'])
 endforeach
-tortured_packages += players
 test('forged_stories', python,
     args: files('judge_test.py'),
     env: rig_environment,

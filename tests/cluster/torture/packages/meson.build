@@ -1,5 +1,5 @@
-# What interpreters.py starts.
-tortured_packages = [c_interpreter, python_installed, node_installed, java_tests, go_installed, go_pure]
+# What interpreters.py starts, and then the torture's random programs.
+tortured_packages = [c_interpreter, python_installed, node_installed, java_tests, go_installed, go_pure, players]
 test('forged_beliefs', python,
     args: files('beliefs_test.py'),
     env: rig_environment,
