@@ -2,6 +2,7 @@
 import pathlib
 import re
 import shutil
+import signal
 import tempfile
 import unittest
 
@@ -10,13 +11,16 @@ from fence.stores import texts
 from frameworks.java import toolchain
 from frameworks.python.environment import LATEST, environment
 from frameworks.replicas import replaced
-from rig import Bed, Certs, Server, free_port, run, wait_for
+from rig import Bed, Certs, Redis, Server, run, wait_for
 
 # Each schedule() prints its token, fails if the file "bug" exists, and lasts for as long as the file "slow" exists.
+# The call that finds the file "stubborn" waits for the stop signal, and then returns as if nothing had happened.
 PYTHON = """
 import os, time
-def schedule(token):
+def schedule(token, stop):
     print("scheduling", token, flush=True)
+    if os.path.exists("stubborn"):
+        os.remove("stubborn"), stop.wait(), print("swallowed", flush=True)
     assert not os.path.exists("bug"), "a bug"
     while os.path.exists("slow"):
         print("slow", flush=True), time.sleep(0.1)
@@ -26,6 +30,11 @@ import os
 async def schedule(token):
     print("scheduling", token, flush=True)
     assert not os.path.exists("bug"), "a bug"
+    if os.path.exists("stubborn"):
+        try:
+            os.remove("stubborn"), await asyncio.sleep(600)
+        except BaseException:
+            print("swallowed", flush=True)
     try:
         await slow()
     finally:
@@ -34,20 +43,37 @@ async def slow():
     while os.path.exists("slow"):
         print("slow", flush=True), await asyncio.sleep(0.1)
 """
+# This step catches nothing. It only blocks the event loop, as a computation does, until the loss has arrived.
+REDIS_PY = """
+import os, select, redis.asyncio
+store = redis.asyncio.from_url("redis://%s")
+async def schedule(token):
+    print("scheduling", token, flush=True)
+    await store.incr("jobs")
+    if os.path.exists("stubborn"):
+        os.remove("stubborn"), select.select([asyncio.get_running_loop()._selector], [], [])
+        await store.incr("jobs")
+        print("swallowed", flush=True)
+"""
 NODE = """
-import { existsSync } from "node:fs";
-async function schedule(token) {
+import { existsSync, rmSync } from "node:fs";
+async function schedule(token, signal) {
   console.log(`scheduling ${token}`);
   if (existsSync("bug")) throw new Error("a bug");
+  if (existsSync("stubborn")) {
+    rmSync("stubborn");
+    await sleep(600000, null, { signal }).catch(() => console.log("swallowed"));
+  }
   for (; existsSync("slow"); await sleep(100)) console.log("slow");
 }
 """
 GO = """package main
 import ("context"; "log"; "os"; "os/signal"; "syscall"; "time"; fencelock "github.com/fencelock/fencelock/clients/go")
 func exists(file string) bool { _, err := os.Stat(file); return err == nil }
-func schedule(token uint64) {
+func schedule(ctx context.Context, token uint64) {
     log.Println("scheduling", token)
     if exists("bug") { panic("a bug") }
+    if os.Remove("stubborn") == nil { <-ctx.Done(); log.Println("swallowed") }
     for ; exists("slow"); time.Sleep(100 * time.Millisecond) { log.Println("slow") }
 }
 func main() {
@@ -58,12 +84,19 @@ func main() {
 JAVA = """package shop;
 import dev.fencelock.*;
 import java.io.File;
+import java.sql.SQLException;
+import java.time.Duration;
 import java.util.concurrent.*;
 %s
 public class Main {
-    static void schedule(long token) {
+    static void schedule(long token) throws SQLException {
         System.out.println("scheduling " + token);
-        if (new File("bug").exists()) throw new IllegalStateException("a bug");
+        if (new File("bug").exists()) throw new SQLException("a bug");
+        try {
+            if (new File("stubborn").delete()) Thread.sleep(600000);
+        } catch (Exception e) {
+            System.out.println("swallowed");
+        }
         while (new File("slow").exists())
             System.out.println(new CompletableFuture<>().completeOnTimeout("slow", 100, TimeUnit.MILLISECONDS).join());
     }
@@ -72,7 +105,7 @@ public class Main {
 """
 SPRING = JAVA % ("""
 import static shop.Main.schedule;
-import org.slf4j.LoggerFactory;
+import org.slf4j.*;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.context.annotation.*;
@@ -83,8 +116,12 @@ class Application { @Bean Client fencelock() { return new Client(new ClientOptio
 NAME = "scheduler/leader"
 
 
-class Cases:
-    """For each section of the page. `without_shutdown` makes its control."""
+def rounds(replica):
+    return replica.log().count("scheduling")
+
+
+class Replicas:
+    """Runs a section of the page. `program` is the replica that leads."""
 
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -96,9 +133,19 @@ class Cases:
 
     def start(self, changes=None):
         (code,) = texts.examples(*self.section, "docs/guide/leaders.md")
-        self.program = self.enterContext(Server(*self.command(replaced(code, changes or {})), cwd=self.directory,
-                                                env=self.bed.environment() | SEARCH_PATHS))
+        self.arguments = self.command(replaced(code, changes or {}))
+        self.program = self.start_replica()
         return self.next_token()
+
+    def start_replica(self):
+        return self.enterContext(Server(*self.arguments, cwd=self.directory, env=self.bed.environment() | SEARCH_PATHS))
+
+    def start_standby(self):
+        self.standby = self.start_replica().wait_for(self.waiters, "the standby in the queue")
+
+    def start_two(self, changes=None):
+        self.start(changes)
+        self.start_standby()
 
     def await_more(self, words, times=1):
         wanted = self.program.log().count(words) + times
@@ -111,10 +158,77 @@ class Cases:
     def holders(self):
         return [holder["token"] for holder in self.bed.json("describe", NAME, "--timeout", "1m")["holders"]]
 
+    def waiters(self):
+        return self.bed.json("describe", NAME, "--timeout", "1m")["waiters"]
+
     def cause_of_end(self):
         self.program.wait(60)
         wait_for(lambda: not self.holders(), "the end of the hold")
         return self.bed.json("history", NAME, "--timeout", "1m")["holds"][0]["cause"]
+
+    def enter_stubborn_step(self):
+        stubborn = self.write("stubborn", "")
+        self.program.wait_for(lambda: not stubborn.exists(), "the stubborn step")
+        return self.program, rounds(self.program)
+
+    def await_takeover(self):
+        self.program, self.standby = self.standby, self.program
+        self.next_token()
+
+    def rounds_after_a_loss(self):
+        old, before = self.enter_stubborn_step()
+        self.bed.tool("force-release", NAME, "--token", str(*self.holders()), "--reason", "a test", "--timeout", "1m")
+        old.await_log("swallowed")
+        self.await_takeover()
+        old.wait_for(lambda: rounds(old) > before or self.waiters(), "a new round, or the end of the term")
+        return rounds(old) - before
+
+    def rounds_after_sigterm(self):
+        old, before = self.enter_stubborn_step()
+        old.terminate()
+        wait_for(lambda: rounds(old) > before or old.poll() is not None, "a new round, or the exit")
+        self.assertIn("swallowed", old.log())
+        return rounds(old) - before
+
+    def survivors_of_a_passing_error(self):
+        """The error lasts until each replica has ended, or has led again after it."""
+        bug, replicas = self.write("bug", ""), (self.program, self.standby)
+        wait_for(lambda: all(each.poll() is not None or re.search("(?s)a bug.*scheduling", each.log())
+                             for each in replicas), "the error on both replicas")
+        bug.unlink()
+        return [each for each in replicas if each.poll() is None]
+
+
+class Cases(Replicas):
+    """For each section of the page. The changes whose names begin with `without` make its controls."""
+
+    def test_two_replicas_meet_a_loss_sigterm_and_a_passing_error(self):
+        self.start_two()
+        self.assertEqual(self.rounds_after_a_loss(), 0)
+        self.assertEqual(self.rounds_after_sigterm(), 0)
+        self.assertEqual(self.program.returncode, self.exit_code)
+        self.await_takeover()
+        self.start_standby()
+        self.assertEqual(len(self.survivors_of_a_passing_error()), self.survivors)
+        if self.survivors:
+            self.write("slow", "")
+            wait_for(lambda: "slow\n" in self.program.log() + self.standby.log(), "a round without the error")
+
+    def test_control_without_its_check_works_beside_its_successor(self):
+        self.start_two(self.without_check)
+        self.assertGreater(self.rounds_after_a_loss(), 0)
+
+    def test_a_leader_that_was_paused_beyond_its_lease_begins_no_round(self):
+        """Its sleep is over when it continues, so the stop signal can come too late."""
+        self.start_two()
+        self.await_more("scheduling")
+        old = self.program
+        old.send_signal(signal.SIGSTOP)
+        self.await_takeover()
+        before = rounds(old)
+        old.send_signal(signal.SIGCONT)
+        old.wait_for(self.waiters, "the old leader in the queue")
+        self.assertEqual(rounds(old), before)
 
     def test_it_leads_after_a_rolling_restart_and_an_outage(self):
         tokens = [self.start()]
@@ -148,6 +262,10 @@ class Cases:
         self.program.terminate()
         self.assertIn("expired", self.cause_of_end())
 
+
+class StandAlone(Cases):
+    survivors = 0
+
     def test_a_bug_in_the_work_ends_the_process(self):
         self.start()
         self.write("bug", "")
@@ -156,35 +274,82 @@ class Cases:
         self.assertIn("a bug", self.program.log())
 
 
-class Python(Cases, unittest.TestCase):
+class Service(Cases):
+    survivors = 2
+
+    def test_control_without_its_flag_works_after_sigterm(self):
+        self.start(self.without_flag)
+        self.assertGreater(self.rounds_after_sigterm(), 0)
+
+    def test_control_without_its_handler_loses_both_replicas_to_an_error(self):
+        self.start_two(self.without_handler)
+        self.assertEqual(self.survivors_of_a_passing_error(), [])
+        self.assertNotEqual(self.program.returncode, 0)
+        self.assertIn("a bug", self.program.log())
+
+    def test_a_lasting_bug_is_logged_in_every_term(self):
+        self.start()
+        self.write("bug", "")
+        self.await_more("competing again", 3)
+        failed_terms = re.findall(r"scheduling (\d+)\n.*has failed, and resigns", self.program.log())
+        self.assertGreaterEqual(len(set(failed_terms)), 3)
+
+
+class Python(StandAlone, unittest.TestCase):
     section, without_shutdown, exit_code = ("Python", "python"), {"SIGTERM": "SIGUSR2"}, 0
+    without_check = {"lock.is_valid() and not stop.is_set()": "True", "stop.wait(1)": "time.sleep(1)"}
 
     def command(self, code):
+        code = replaced(code, {"lock.token": "lock.token, stop"})
         return "/usr/bin/python3", self.write("main.py", PYTHON + code)
 
 
-class FastAPI(Cases, unittest.TestCase):
+class FastAPI(Service, unittest.TestCase):
     section, exit_code = ("FastAPI", "python"), -15  # uvicorn raises the signal again
     without_shutdown = {"async with fencelock.aio.Client() as client": "if client := fencelock.aio.Client()",
                         "await leader": "pass"}
+    without_check, without_flag = {"lock.is_valid() and ": ""}, {"shutdown.set()": "pass"}
+    without_handler = {"except Exception": "except ()"}
 
     def command(self, code):
         self.write("main.py", ASYNCIO + code)
-        return environment(LATEST) / "bin/python", "-m", "uvicorn", "main:app", "--port", free_port()
+        return environment(LATEST) / "bin/python", "-m", "uvicorn", "main:app", "--port", 0
 
 
-class Node(Cases, unittest.TestCase):
-    section, without_shutdown, exit_code = ("Node.js", "js"), {"SIGTERM": "SIGUSR2"}, 0
+class RedisPy(Replicas, unittest.TestCase):
+    """redis-py sends through asyncio.wait_for(), which can swallow a cancellation before Python 3.12."""
+
+    section = FastAPI.section
 
     def command(self, code):
+        self.write("main.py", REDIS_PY % self.enterContext(Redis()).address + code)
+        return environment("3.11") / "bin/python", "-m", "uvicorn", "main:app", "--port", 0
+
+    def test_the_old_leader_begins_no_round(self):
+        self.start_two()
+        self.assertEqual(self.rounds_after_a_loss(), 0)
+
+    def test_control_without_its_check_works_beside_its_successor(self):
+        self.start_two(FastAPI.without_check)
+        self.assertGreater(self.rounds_after_a_loss(), 0)
+
+
+class Node(StandAlone, unittest.TestCase):
+    section, without_shutdown, exit_code = ("Node.js", "js"), {"SIGTERM": "SIGUSR2"}, 0
+    without_check = {"lock.isValid() && !lock.signal.aborted": "true", "{ signal: lock.signal }": "{}"}
+
+    def command(self, code):
+        code = replaced(code, {"lock.token": "lock.token, lock.signal"})
         (self.directory / "node_modules").symlink_to(SEARCH_PATHS["NODE_PATH"])
         return "node", self.write("main.mjs", NODE + code)
 
 
-class Go(Cases, unittest.TestCase):
+class Go(StandAlone, unittest.TestCase):
     section, without_shutdown, exit_code = ("Go", "go"), {"SIGTERM": "SIGUSR2"}, 0
+    without_check = {"return err\n": "\n", "<-ctx.Done()": "<-context.Background().Done()"}
 
     def command(self, code):
+        code = replaced(code, {"lock.Token()": "ctx, lock.Token()"})
         shutil.copy(f"{BUILT}/go/go-pure/go.mod", self.directory)
         run("env", "GOPROXY=off", "GOTOOLCHAIN=local", "GOWORK=off", "go", "build", self.write("main.go", GO % code),
             cwd=self.directory, timeout=600)
@@ -196,18 +361,21 @@ class Go(Cases, unittest.TestCase):
         self.program.wait(60)
 
 
-class Java(Cases, unittest.TestCase):
+class Java(StandAlone, unittest.TestCase):
     section, without_shutdown, exit_code = ("Java", "java"), {"client::close": "() -> {}"}, 143
+    without_check = {"lock.isValid(Duration.ZERO)": "true"}
 
     def command(self, code):
         code = replaced(code, {"ClientOptions()": "ClientOptions().timeout(java.time.Duration.ofSeconds(10))"})
         return "java", *toolchain.FRUGAL, "-cp", toolchain.CORE, self.write("Main.java", JAVA % ("", code))
 
 
-class Spring(Cases, unittest.TestCase):
+class Spring(Service, unittest.TestCase):
     section, exit_code = ("Spring", "java"), 143
     without_shutdown = {"candidate.join()": "candidate.join(1)", "@Autowired Client client":
                         "Client client = new Client(new ClientOptions())"}
+    without_check, without_flag = Java.without_check, {" && isRunning": ""}
+    without_handler = {"work(Lock lock)": "work(Lock lock) throws Exception", "(Exception ": "(RuntimeException "}
 
     def command(self, code):
         jars = f"{toolchain.CORE}:{toolchain.libraries('boot4')}"

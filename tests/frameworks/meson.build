@@ -9,12 +9,12 @@ test('frameworks_cron', python,
     suite: ['frameworks', 'long'], timeout: 900, priority: 350)
 
 foreach section, package : {'Python': python_installed, 'FastAPI': python_installed, 'Node': node_installed, 'Go': go_pure,
-    'Java': java_package, 'Spring': java_package}
+    'Java': java_package, 'Spring': java_package, 'RedisPy': python_installed}
     test('leader_' + section.to_lower(), python,
         args: [files('leaders.py'), section],
         env: rig_environment,
         depends: [package, frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 900, priority: 90)
+        suite: ['frameworks', 'long'], timeout: 900, priority: section == 'RedisPy' ? 20 : 130)
 endforeach
 
 subdir('applications')
