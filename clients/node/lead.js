@@ -15,16 +15,24 @@ const FINAL_CODES = [InvalidArgument.defaults.code, PermissionDenied.defaults.co
 const ENDS_OF_A_TERM = [LockLost, LostAfterCommit, Unavailable];
 /** How long the work can take to stop without a warning. */
 const PATIENCE_MS = 5000;
+/** The time between the later warnings. */
+const REMINDER_MS = 60000;
+const LOSS_ADVICE = ". Its lock is lost, so another replica may be leading: restart this process, and make the work check " +
+  "its lock in each round";
 
 /** The lock gets a signal that also aborts when the caller cancels, and for whatever the work leaves behind.
- * @param {{name: string, signal: AbortSignal}} lock @param {Function} work @param {AbortSignal} [signal] */
+ * @param {{name: string, signal: AbortSignal, loss?: object}} lock @param {Function} work @param {AbortSignal} [signal] */
 async function runWork(lock, work, signal) {
   signal?.throwIfAborted();
   const stopper = new AbortController(), sources = signal ? [lock.signal, signal] : [lock.signal];
   /** @type {NodeJS.Timeout | undefined} */
   let warning;
+  const remind = () => {
+    warn(`the leader of ${lock.name} must stop, but its work still runs${lock.loss ? LOSS_ADVICE : ""}`);
+    warning = setTimeout(remind, REMINDER_MS).unref();
+  };
   const stop = () => {
-    warning ??= setTimeout(warn, PATIENCE_MS, `the leader of ${lock.name} must stop, but its work still runs`).unref();
+    warning ??= setTimeout(remind, PATIENCE_MS).unref();
     stopper.abort(sources.find((source) => source.aborted)?.reason);
   };
   for (const source of sources) source.addEventListener("abort", stop);

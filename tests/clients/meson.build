@@ -65,6 +65,11 @@ foreach language, interpreter : interpreters
             suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 5)
     endif
 endforeach
+test('ignored_stop', python,
+    args: files('conformance/ignored_stop.py'),
+    env: rig_environment,
+    depends: [python_installed, node_installed, java_tests, fencelock_tool, fencelockd],
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 130)
 foreach name : ['settings', 'frozen', 'stalls', 'routine']
     test(name + '_c', python,
         args: [files('conformance' / name + '.py'), c_interpreter.full_path()],

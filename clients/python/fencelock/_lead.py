@@ -30,6 +30,9 @@ if TYPE_CHECKING:
 
 Work = Callable[..., Any]
 _PATIENCE = 5  # seconds that the work can take to stop without a warning
+_REMINDER = 60  # seconds between the later warnings
+_LOSS_ADVICE = (". Its lock is lost, so another replica may be leading: restart this process, and make the work check "
+                "its lock in each round")
 _FINAL_CODES = InvalidArgument.code, PermissionDenied.code, FORKED
 _ENDS_OF_A_TERM = LockLost, LostAfterCommit, Unavailable
 
@@ -97,7 +100,8 @@ class _Term:
     """One wait, and the leadership that follows it."""
 
     def __init__(self, name: str, work: Work):
-        self._name, self._work, self._ended = name, work, Flag()
+        self._name, self._work = name, work
+        self._hold: Optional[Lock] = None  # while the work runs
         self.has_begun = False
         self.lock_error: Optional[Error] = None  # the wait has failed, or the lock was lost
         self.work_error: Optional[BaseException] = None
@@ -112,8 +116,10 @@ class _Term:
             log.warning("the leader of %s failed while it was stopping", self._name, exc_info=self.work_error)
 
     def _warn_if_running(self) -> None:
-        if self.has_begun and not self._ended.is_set:
-            log.warning("the leader of %s must stop, but its work still runs", self._name)
+        if (hold := self._hold) is not None:
+            advice = _LOSS_ADVICE if hold.lost_cause else ""
+            log.warning("the leader of %s must stop, but its work still runs%s", self._name, advice)
+            set_alarm(_REMINDER, self._warn_if_running)
 
 
 class _ThreadTerm(_Term):
@@ -121,7 +127,7 @@ class _ThreadTerm(_Term):
 
     def __init__(self, name: str, work: Work):
         super().__init__(name, work)
-        self._stop = threading.Event()
+        self._stop, self._ended = threading.Event(), Flag()
         self._granted: List[Lock] = []  # the thread that removes the hold releases it
 
     def run(self, lock: Lock) -> None:
@@ -161,11 +167,13 @@ class _ThreadTerm(_Term):
             return
         try:
             self.has_begun = True  # first: a later stop waits for the work, and an earlier one is seen here
+            self._hold = hold
             if hold.is_valid() and not self._stop.is_set():
                 _finished(self._work, self._work(hold, self._stop))
         except BaseException as error:
             self.work_error = error
         try:
+            self._hold = None
             self._stop.set()  # for threads that the work has left behind
             hold.__exit__(None, None, None)  # unlike release(), this accepts that the work has released the lock
         except Error as error:
@@ -206,7 +214,7 @@ class _TaskTerm(_Term):
 
     async def _call_work(self, hold: Lock) -> None:
         try:
-            self.has_begun = True
+            self.has_begun, self._hold = True, hold
             hold.check()
             _finished(self._work, await self._work(hold))
         except asyncio.CancelledError as error:
@@ -218,7 +226,7 @@ class _TaskTerm(_Term):
         except Exception as error:
             self.work_error = error
         finally:
-            self._ended.set()
+            self._hold = None
 
 
 class _Uncancellable(asyncio.Future):  # type: ignore[type-arg]

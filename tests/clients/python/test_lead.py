@@ -47,6 +47,24 @@ class Lead(Case):
             observer.lock(name, wait=60).acquire().release()
         """, first=SIGNALLED), "held at the end: True\nTrue")
 
+    def test_the_warnings_name_another_leader_only_after_a_loss(self):
+        first, later = self.output("""
+            import logging.handlers, queue
+            fencelock._lead._PATIENCE = fencelock._lead._REMINDER = 0
+            logging.getLogger("fencelock").addHandler(logging.handlers.QueueHandler(records := queue.Queue()))
+            def stubborn(lock, _stop):
+                signal_caller()
+                print(first := records.get(timeout=60).message)
+                observer.force_release(name, lock.token, "a test")
+                while (later := records.get(timeout=60).message) == first:
+                    pass
+                print(later)
+            signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+            client.lead(name, stubborn)
+        """, first=SIGNALLED).splitlines()
+        self.assertEqual(first, f"the leader of {self.name} must stop, but its work still runs")
+        self.assertIn(first + ". Its lock is lost, so another replica may be leading", later)
+
     def test_the_end_of_asyncio_run_does_not_cut_the_clean_up(self):
         client, seen = self.connect(fencelock.aio.Client), []
 

@@ -9,7 +9,6 @@ import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.BooleanSupplier;
 
 /**
  * Runs the application's listeners of one client, in order. Not on the native callback thread: a listener may acquire a
@@ -119,15 +118,16 @@ final class Listeners {
 
     /** Warns if a listener that starts now is slow to end. */
     static void warnUnlessDone(CompletableFuture<?> end, String message) {
-        warnIf(() -> !end.isDone(), BLOCKED_NANOS, message);
+        checkLater(BLOCKED_NANOS, () -> {
+            if (!end.isDone())
+                warnLater(message);
+        });
     }
 
-    static void warnIf(BooleanSupplier stillRuns, long delayNanos, String message) {
+    /** Runs a check that may warn. It must not block, because the whole JVM shares the timer's thread. */
+    static void checkLater(long delayNanos, Runnable check) {
         try {
-            CompletableFuture.delayedExecutor(delayNanos, TimeUnit.NANOSECONDS, Runnable::run).execute(() -> {
-                if (stillRuns.getAsBoolean())
-                    warnLater(message);
-            });
+            CompletableFuture.delayedExecutor(delayNanos, TimeUnit.NANOSECONDS, Runnable::run).execute(check);
         } catch (OutOfMemoryError noThread) {
             // The listener matters more than its warning.
         }

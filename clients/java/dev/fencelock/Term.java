@@ -12,6 +12,10 @@ final class Term {
     private static final int INVALID = -2, DENIED = -17;
     /** How long the work can take to stop without a warning. */
     private static final int PATIENCE_SECONDS = 5;
+    /** The time between the later warnings. */
+    private static final int REMINDER_SECONDS = 60;
+    private static final String LOSS_ADVICE = ". Its lock is lost, so another replica may be leading: restart this process, and "
+        + "make the work check its lock in each round";
 
     private final Lock lock;
     private final Thread thread;
@@ -95,8 +99,15 @@ final class Term {
         if (mustStop.getAndSet(true))
             return;
         thread.interrupt();
-        Listeners.warnIf(thread::isAlive, TimeUnit.SECONDS.toNanos(PATIENCE_SECONDS),
-            "the leader of " + lock.name() + " must stop, but its work still runs");
+        Listeners.checkLater(TimeUnit.SECONDS.toNanos(PATIENCE_SECONDS), this::warnIfRunning);
+    }
+
+    private void warnIfRunning() {
+        if (!thread.isAlive())
+            return;
+        String advice = lock.loss().isPresent() ? LOSS_ADVICE : "";
+        Listeners.warnLater("the leader of " + lock.name() + " must stop, but its work still runs" + advice);
+        Listeners.checkLater(TimeUnit.SECONDS.toNanos(REMINDER_SECONDS), this::warnIfRunning);
     }
 
     /** Logs why the term has ended, or throws the work's error. Only work that had to stop may fail in any way. */
