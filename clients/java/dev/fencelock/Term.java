@@ -1,5 +1,7 @@
 package dev.fencelock;
 
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -115,8 +117,7 @@ final class Term {
     private <E extends Exception> void report(boolean isLast) throws E {
         if (workError instanceof Error error)
             throw error;
-        boolean isExpected = workError == null || workError instanceof LockLost || workError instanceof LostAfterCommit
-            || workError instanceof Unavailable;
+        boolean isExpected = workError == null || endsOnlyTheTerm(workError);
         if (!isExpected && !isLast && lockError == null)
             throw (E) workError;
         Throwable unexpected = isExpected || workError instanceof InterruptedException ? null : workError;
@@ -126,5 +127,12 @@ final class Term {
             Listeners.warnLater("the leadership of " + lock.name() + " has ended, competing again: " + why, unexpected);
         else if (unexpected != null) // not later, because the process may end next
             Listeners.warn("the leader of " + lock.name() + " failed while it was stopping", unexpected);
+    }
+
+    /** Future.get() and join() wrap the error of a step that ran in a pool. */
+    private static boolean endsOnlyTheTerm(Throwable error) {
+        while (error instanceof ExecutionException || error instanceof CompletionException)
+            error = error.getCause();
+        return error instanceof LockLost || error instanceof LostAfterCommit || error instanceof Unavailable;
     }
 }
