@@ -25,7 +25,7 @@ from ._retry import is_retryable
 from ._values import MODES as MODES  # noqa: F401
 from ._values import Description, Event, History, Holder, Leader, LostCause, Member, NameInfo, PastHold, Waiter
 from ._watch import Watch
-from . import _exit, aio, dynamodb, mongodb, postgresql, s3, testing  # noqa: F401
+from . import _exit, _subinterpreter, aio, dynamodb, mongodb, postgresql, s3, testing  # noqa: F401
 
 __all__ = ["Client", "Lock", "Election", "Watch", "Holder", "Waiter", "Description", "NameInfo", "History", "PastHold",
            "Event", "Leader", "LostCause", "Error", "LockTimeout", "LockLost", "Unavailable", "PermissionDenied",
@@ -33,6 +33,7 @@ __all__ = ["Client", "Lock", "Election", "Watch", "Holder", "Waiter", "Descripti
            "Member", "Superseded", "LostAfterCommit", "claim", "kit", "new_lease_id", "is_retryable", "Grant"]
 
 _exit.install()
+_subinterpreter.warn()
 for _error in (Error, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument, ClientClosed, FenceError,
                Superseded, LostAfterCommit):
     _error.__module__ = __name__  # for tracebacks, and for task queues that store errors by name

@@ -20,6 +20,7 @@ from ._native import ErrorInfo, Handle, lib
 from ._process_local import ProcessLocal
 from ._schedulers import Job
 from ._signatures import awaiting, blocking
+from ._subinterpreter import refuse_leader
 from ._values import lost_cause
 from ._waiting import AsyncClosable, Steps
 
@@ -39,6 +40,8 @@ class Election(AsyncClosable, ProcessLocal):
 
     def __init__(self, client: Client, name: str, on_elected: Listener, on_deposed: Listener, max_hold_ms: int,
                  on_error: Listener = None, value: Optional[bytes] = None, on_loss: Listener = None):
+        if (on_elected, on_deposed, on_loss) != (None, None, None):  # is_leader() needs no callback
+            refuse_leader(name)
         self.name = name
         self._candidate = _Candidate(client._connect(), name, on_elected, on_deposed, on_loss, on_error)
         self._candidate.join(text(name, "name"), max_hold_ms, value)

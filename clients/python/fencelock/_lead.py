@@ -22,6 +22,7 @@ from ._errors import FORKED, Error, InvalidArgument, InvalidType, LockLost, Lost
 from ._errors import Unavailable, errors_in
 from ._listeners import Listeners, log
 from ._lock import Lock
+from ._subinterpreter import refuse_leader
 from ._values import LostCause
 from ._waiting import Flag
 
@@ -72,6 +73,7 @@ class _Candidate:
     """Decides after each term whether lead() continues."""
 
     def __init__(self, client: Client, name: str):
+        refuse_leader(name)
         self._client, self._name, self._warnings = client, name, Listeners(name)
         self._logged_code = 0
 

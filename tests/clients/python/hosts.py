@@ -1,7 +1,10 @@
 """The package in real servers and with green threads."""
 import gc
+import pathlib
+import shutil
 import subprocess
 import sys
+import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -10,6 +13,21 @@ from case import HERE, Case
 from rig import PATIENCE, Redis, ask_http, free_ports, is_listening, wait_for
 
 import fencelock
+
+APACHE = """
+ServerName localhost
+PidFile pid
+ErrorLog errors
+User nobody
+Group nogroup
+LoadModule mpm_event_module /usr/lib/apache2/modules/mod_mpm_event.so
+LoadModule authz_core_module /usr/lib/apache2/modules/mod_authz_core.so
+LoadModule wsgi_module /usr/lib/apache2/modules/mod_wsgi.so
+Listen {address}
+WSGIPythonHome /usr
+WSGIPythonPath {root}
+WSGIScriptAlias / {root}/hosted.py
+"""
 
 
 class Hosts(Case):
@@ -69,6 +87,22 @@ class Hosts(Case):
     def test_uwsgi(self):
         self.check_server("uwsgi_python3", "--master", "--processes=2", "--enable-threads", "--die-on-term",
                           "--http-socket", self.address, "--wsgi-file=hosted.py")
+
+    def log_of_mod_wsgi(self, setting):
+        root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        root.chmod(0o755)  # Apache's user may be unable to read the source tree
+        shutil.copytree(fencelock.__path__[0], root / "fencelock")
+        shutil.copy(f"{HERE}/hosted.py", root)
+        (root / "httpd.conf").write_text(APACHE.format(address=self.address, root=root) + setting)
+        # Apache signals its whole process group when it stops.
+        self.check_server("setsid", "/usr/sbin/apache2", "-d", root, "-f", "httpd.conf", "-DFOREGROUND")
+        return (root / "errors").read_text()
+
+    def test_mod_wsgi_by_default_takes_locks_and_names_its_setting(self):
+        self.assertIn("set WSGIApplicationGroup %{GLOBAL}", self.log_of_mod_wsgi(""))
+
+    def test_mod_wsgi_with_that_setting_gets_no_warning(self):
+        self.assertNotIn("subinterpreter", self.log_of_mod_wsgi("WSGIApplicationGroup %{GLOBAL}\n"))
 
     def test_a_decorated_view_that_streams_from_a_generator_warns(self):
         self.assertEqual(self.output("""

@@ -1,0 +1,35 @@
+"""Reports a subinterpreter, in which mod_wsgi runs an application by default.
+
+ctypes enters the main interpreter for each callback, so a listener cannot import the application's modules. From Python
+3.12, each interpreter also numbers its own classes, and a callback can find a method of the wrong class. If that hits
+Thread, no listener starts. Checks of a lock need no callback, so they stay reliable.
+"""
+from __future__ import annotations
+
+import ctypes
+import sys
+
+from ._errors import Error
+from ._listeners import log
+
+_CURE = "Use the main interpreter: with mod_wsgi, set WSGIApplicationGroup %{GLOBAL}"
+
+
+def warn() -> None:
+    """Logs, because a filter can turn warnings.warn() into an exception."""
+    if _is_current():
+        log.warning("Fencelock runs in a Python subinterpreter, where listeners such as on_lost can fail. %s", _CURE)
+
+
+def refuse_leader(name: str) -> None:
+    if sys.version_info >= (3, 12) and _is_current():
+        raise Error(f"cannot lead {name} in a Python subinterpreter, because a loss might not stop the work. {_CURE}")
+
+
+def _is_current() -> bool:
+    function = ctypes.PYFUNCTYPE(ctypes.c_void_p)
+    try:
+        current, main = (function((f"PyInterpreterState_{which}", ctypes.pythonapi))() for which in ("Get", "Main"))
+    except AttributeError:  # a compiled program may not export them
+        return False
+    return bool(current != main)

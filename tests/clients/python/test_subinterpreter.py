@@ -1,0 +1,73 @@
+"""The package in the kind of subinterpreter that mod_wsgi creates. hosts.py runs mod_wsgi itself."""
+import sys
+import textwrap
+
+from case import Case
+
+SETTING = "WSGIApplicationGroup %{GLOBAL}"
+HOST = """
+import os, sys
+if sys.version_info >= (3, 13):
+    import _interpreters as interpreters
+    create = lambda: interpreters.create("legacy")
+else:
+    import _xxsubinterpreters as interpreters
+    create = lambda: interpreters.create(isolated=False)
+for program, interpreter in [(program, create()) for program in sys.argv[1:]]:
+    failure = interpreters.run_string(interpreter, program)
+    assert failure is None, failure
+os._exit(0)
+"""
+START = """
+import asyncio, logging, sys, threading, time, warnings
+logging.basicConfig(stream=sys.stdout), warnings.simplefilter("error")
+import fencelock
+client = fencelock.Client(timeout=60)
+"""
+
+
+class Subinterpreter(Case):
+    def lines(self, program, interpreters=1):
+        program = f"{START}name = {self.name!r}\n{textwrap.dedent(program)}"
+        return self.python("-uc", HOST, *[program] * interpreters).splitlines()
+
+    def test_each_one_logs_one_warning_and_plain_locks_work(self):
+        lines = self.lines("""
+            for each in client, fencelock.Client(timeout=60):
+                with each.lock(name) as lock:
+                    print(lock.is_valid())
+        """, interpreters=2)
+        self.assertRegex(lines[0], "^WARNING:fencelock:.*" + SETTING)
+        self.assertEqual(lines, [lines[0], "True", "True"] * 2)
+
+    def test_the_main_interpreter_logs_nothing(self):
+        self.assertEqual(self.python("-c", START), "")
+
+    def test_work_that_needs_a_stop_signal_is_refused_from_3_12(self):
+        _, *lines = self.lines("""
+            def work(*_):
+                raise fencelock.Error("accepted")
+            def elect(listener):
+                client.election(name, **{listener: id}).close(), work()
+            for call in (lambda: client.lead(name, work),
+                         lambda: asyncio.new_event_loop().run_until_complete(fencelock.aio.Client().lead(name, work)),
+                         lambda: elect("on_elected"), lambda: elect("on_deposed"), lambda: elect("on_loss")):
+                try:
+                    call()
+                except fencelock.Error as error:
+                    print(error)
+        """)
+        self.assertEqual(len(lines), 5, lines)
+        for line in lines:
+            self.assertIn(SETTING if sys.version_info >= (3, 12) else "accepted", line)
+
+    def test_a_polled_election_sees_its_loss(self):
+        self.assertEqual(self.lines("""
+            with client.election(name) as election:
+                while not election.is_leader():
+                    time.sleep(0.01)
+                token = election.token
+                print(client.force_release(name, token, "a test"))
+                while election.token == token:
+                    time.sleep(0.01)
+        """)[-1], "True")
