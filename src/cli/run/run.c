@@ -255,7 +255,8 @@ static int run_main_process(struct run_options *options)
 
     if (!descendants_can_be_listed())
         return cli_error("cannot list child processes, which is necessary to stop the command if "
-                         "the lock is lost: mount /proc");
+                         "the lock is lost: mount /proc, and use a kernel with "
+                         "CONFIG_PROC_CHILDREN");
     process.signals = open_signalfd(&options->command_mask);
     process.is_subreaper = !needs_guard && prctl(PR_SET_CHILD_SUBREAPER, 1) == 0;
     if (process.signals < 0 || !start_child(&process, needs_guard ? run_guard : supervisor_run, -1))
