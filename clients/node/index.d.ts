@@ -247,7 +247,8 @@ export class Client {
 
   /** Calls `work` each time this process becomes the leader. `lock.signal` aborts when the work must stop. When the work has
    * ended, the process releases the lock and competes again, even during an outage. Resolves when `signal` aborts or the
-   * client is closed. Rejects if the work fails while it is leading, other than with a lost lock or Unavailable. */
+   * client is closed. Rejects if the work fails while it is leading, other than with a lost lock or Unavailable.
+   * Check both `lock.signal` and `lock.isValid()` in each round of the work. */
   lead(name: string, options: LeadOptions, work: (lock: Lock) => unknown): Promise<void>;
   lead(name: string, work: (lock: Lock) => unknown, options?: LeadOptions): Promise<void>;
 

@@ -204,7 +204,7 @@ class Client(Closable, ProcessLocal):
              value: Optional[str] = None) -> None:
         """Calls work(lock, stop) on a new thread each time this process becomes the leader. The event `stop` is set
         when the work must stop. When the work has ended, the process releases the lock and competes again, even during
-        an outage. The options are the same as for lock().
+        an outage. Check both `stop` and the lock in each round. The options are the same as for lock().
 
         Returns when the client is closed. An exception from a signal handler stops the work, and is then raised. So is
         an exception of work that is still leading, other than a lost lock or Unavailable."""

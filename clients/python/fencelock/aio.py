@@ -6,7 +6,9 @@
                 await settle(connection, "INV-55102")
 
 If the lock is lost, the body of `async with` is cancelled, and LockLost is raised. A blocked event loop does not lose
-the lock. Cancelling a task that waits for a lock cancels the wait. """
+the lock. Cancelling a task that waits for a lock cancels the wait.
+
+A step can swallow the cancellation, so a loop inside `async with` must call lock.check() in each round."""
 from __future__ import annotations
 
 import asyncio
@@ -45,7 +47,9 @@ class Client(AsyncClosable, _client.Client):
     async def lead(self, name: str, work: Callable[[Lock], Awaitable[object]], *,  # type: ignore[override]
                    max_hold: Seconds = 0, value: Optional[str] = None) -> None:
         """Runs work(lock) in a new task each time this process becomes the leader, and cancels it once when it must
-        stop. If you cancel this call, it waits for the work's clean-up. Otherwise as fencelock.Client.lead()."""
+        stop. If you cancel this call, it waits for the work's clean-up. Otherwise as fencelock.Client.lead().
+
+        A step can swallow the cancellation, so check the lock and your own shutdown flag in each round."""
         await _lead.lead_async(self, name, work, max_hold=max_hold, value=value)
 
     async def release_lease(self, name: str, lease_id: str) -> None:  # type: ignore[override]

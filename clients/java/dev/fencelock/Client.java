@@ -195,7 +195,7 @@ public final class Client implements AutoCloseable {
     /**
      * Runs the work on a new thread each time this process becomes the leader, and interrupts that thread once when the work must
      * stop. When the work has ended, the process releases the lock and competes again, even during an outage. Returns when the
-     * client is closed.
+     * client is closed. A step can swallow the interrupt, so check the lock and your own shutdown flag in each round.
      *
      * @throws E                    the work failed while it was leading, other than with a lost lock or {@link Unavailable}
      * @throws InterruptedException the caller was interrupted, and the work has ended
