@@ -3,20 +3,24 @@
 Usage: first_steps.py BOOT"""
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import tempfile
 
 from fence.postgres import Postgres
+from fence.stores import texts
 from frameworks.java import recipes, toolchain
 from rig import BIN, tool
 
 SECTION = "Load the kit in Spring Boot"
+(FOR_A_FILE,) = re.findall("For H2 in a file, also set `(.+?)`", texts.section(SECTION, "clients/java/README.md"))
 
 *java, class_path = toolchain.java(sys.argv[1], without=["jooq", "flyway"])
 with tempfile.TemporaryDirectory() as resources, Postgres("-c fsync=off", tcp=True) as server:
     for name, text in {"schema.sql": recipes.example(SECTION, "sql"),
                        "postgresql.sql": "CREATE TABLE IF NOT EXISTS pet ();\n" + tool("fence", "postgresql").stdout,
+                       "application-file.properties": FOR_A_FILE,
                        "application-page.properties": recipes.example(SECTION, "properties")}.items():
         pathlib.Path(resources, name).write_text(text)
     subprocess.run([*java, f"{resources}:{class_path}",

@@ -260,7 +260,8 @@ public final class Client implements AutoCloseable {
 
     /**
      * Takes a strict lock from its holder, whose token {@link #describe} shows. Needs the right {@code force}. The former holder may
-     * still be writing, and only a fence stops it. It is notified with the reason, unless it has a lease.
+     * still be writing, and only a fence stops it. It is notified with the reason, unless it has a lease. {@link #inspect} shows
+     * a blocker's token.
      *
      * @return false if the token neither holds nor blocks the name
      * @throws Unavailable the lock may or may not be released, because the request is sent only once

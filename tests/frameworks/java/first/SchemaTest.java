@@ -1,14 +1,18 @@
 package first;
 
+import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertThrows;
 import static org.junit.Assert.assertTrue;
 
 import dev.fencelock.Fence;
+import dev.fencelock.FenceException;
 import dev.fencelock.LockLost;
 import java.sql.Connection;
 import java.util.List;
 import javax.sql.DataSource;
+import org.junit.Rule;
 import org.junit.Test;
+import org.junit.rules.TemporaryFolder;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
@@ -21,6 +25,9 @@ public class SchemaTest {
     @EnableAutoConfiguration
     static class Empty {}
 
+    @Rule
+    public TemporaryFolder folder = new TemporaryFolder();
+
     static ConfigurableApplicationContext start(List<Class<?>> beans, String... properties) {
         return new SpringApplicationBuilder(beans.toArray(Class<?>[]::new)).web(WebApplicationType.NONE)
             .properties("spring.main.banner-mode=off").properties(properties).run();
@@ -29,6 +36,27 @@ public class SchemaTest {
     static ConfigurableApplicationContext startOnPostgresql(String property) {
         return start(List.of(Empty.class), "spring.datasource.url=" + System.getProperty("postgresql"),
             "spring.sql.init.schema-locations=classpath:postgresql.sql", property);
+    }
+
+    void claimInH2File(long token, String profile, String settings) throws Exception {
+        try (var spring = start(List.of(Empty.class), "spring.profiles.active=" + profile,
+                "spring.datasource.url=jdbc:h2:file:" + folder.getRoot() + "/shop" + settings)) {
+            Fence.of("a", token).run(spring.getBean(DataSource.class), Connection::getSchema);
+        }
+    }
+
+    @Test
+    public void h2InAFileGetsItsKitOnlyWithThePagesSetting() throws Exception {
+        assertEquals("NO_KIT", assertThrows(FenceException.class, () -> claimInH2File(2, "control", "")).reason());
+        claimInH2File(2, "file", "");
+        assertThrows(LockLost.class, () -> claimInH2File(1, "file", ""));
+    }
+
+    @Test
+    public void lazyQueriesTurnTheFenceOfH2OffAsTheReferenceWarns() throws Exception {
+        claimInH2File(2, "file", "");
+        claimInH2File(1, "file", ";LAZY_QUERY_EXECUTION=TRUE");
+        assertThrows(LockLost.class, () -> claimInH2File(1, "file", ""));
     }
 
     @Test
