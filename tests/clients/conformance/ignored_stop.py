@@ -13,10 +13,12 @@ class Leader:
         self.name, self.log = name, interpreter.log
         self.client = interpreter("client", ttl=600_000, timeout=20_000).ok()
         self.call = self.client("lead", name=name)
+        self.rival = interpreter("client", ttl=600_000, timeout=60_000).ok()
         self.token = self.call.next("began")["token"]
 
     def lose(self):
         bed.tool("force-release", self.name, "--token", self.token, "--reason", "a test", "--timeout", "1m")
+        self.rival("acquire", name=self.name, wait=60_000).ok()
 
     def endings(self):
         """What follows the sentence in each warning."""
@@ -30,6 +32,8 @@ class Leader:
     def finish(self):
         assert len(self.call.received("stopping")) == 1, f"{self.name} must get exactly one stop signal"
         self.call("finish", how="return").ok()
+        self.client("close").ok()
+        self.call.answer()
 
 
 def check(package):
