@@ -2,7 +2,7 @@
 
 ctypes enters the main interpreter for each callback, so a listener cannot import the application's modules. From Python
 3.12, each interpreter also numbers its own classes, and a callback can find a method of the wrong class. If that hits
-Thread, no listener starts. Checks of a lock need no callback, so they stay reliable.
+Thread, no listener starts. More rarely, a call never gets its answer.
 """
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ _CURE = "Use the main interpreter: with mod_wsgi, set WSGIApplicationGroup %{GLO
 def warn() -> None:
     """Logs, because a filter can turn warnings.warn() into an exception."""
     if _is_current():
-        log.warning("Fencelock runs in a Python subinterpreter, where listeners such as on_lost can fail. %s", _CURE)
+        log.warning("Fencelock runs in a Python subinterpreter, where listeners such as on_lost can fail, and from "
+                    "Python 3.12 calls can hang. %s", _CURE)
 
 
 def refuse_leader(name: str) -> None:

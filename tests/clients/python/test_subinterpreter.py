@@ -31,14 +31,17 @@ class Subinterpreter(Case):
         program = f"{START}name = {self.name!r}\n{textwrap.dedent(program)}"
         return self.python("-uc", HOST, *[program] * interpreters).splitlines()
 
-    def test_each_one_logs_one_warning_and_plain_locks_work(self):
-        lines = self.lines("""
-            for each in client, fencelock.Client(timeout=60):
-                with each.lock(name) as lock:
-                    print(lock.is_valid())
-        """, interpreters=2)
+    def test_each_one_logs_one_warning(self):
+        lines = self.lines("other = fencelock.Client(); print(other.state)", interpreters=2)
         self.assertRegex(lines[0], "^WARNING:fencelock:.*" + SETTING)
-        self.assertEqual(lines, [lines[0], "True", "True"] * 2)
+        self.assertEqual(lines, [lines[0], "idle"] * 2)
+
+    def test_a_plain_lock_works(self):
+        self.assertEqual(self.lines("""
+            with client.lock(name) as lock:
+                print(lock.is_valid())
+            print(len(client.describe(name).holders))
+        """)[-2:], ["True", "0"])
 
     def test_the_main_interpreter_logs_nothing(self):
         self.assertEqual(self.python("-c", START), "")
