@@ -14,7 +14,7 @@ foreach section, package : {'Python': python_installed, 'FastAPI': python_instal
         args: [files('leaders.py'), section],
         env: rig_environment,
         depends: [package, frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 900, priority: section == 'RedisPy' ? 20 : 130)
+        suite: ['frameworks', 'long'], timeout: 900, priority: section == 'RedisPy' ? 40 : 150)
 endforeach
 
 subdir('applications')
