@@ -186,7 +186,7 @@ foreach name, spec : {
     'interrupted_replacements': [[files('placement/busy_moves.py'), 'Replacements'], 30, [], 'long'],
     'gateway_fast_tier': [files('gateway/fast_tier.py'), 10, [], []],
     'floods': [files('gateway/floods.py'), 40, bench_programs, 'long'],
-    'daemon_threads': [files('daemon/daemon_threads.py'), 60, [], 'long'],
+    'daemon_threads': [files('daemon/daemon_threads.py'), 90, [], 'long'],
     'small_servers': [files('daemon/small_servers.py'), 300, bench_programs, 'long'],
     'planned_changes': [[files('gateway/planned_changes.py'), '-k', 'test_stop', '-k', 'test_removal'], 45, [], []],
     'planned_changes_long': [[files('gateway/planned_changes.py'), 'PlannedChanges', 'Waiters'], 240, [], 'long'],
@@ -220,7 +220,7 @@ foreach name, spec : {
     'stale_names': [files('raft/stale_names.py'), 60, [], 'long'],
     'slow_disks_long': [[files('raft/slow_disks.py'), '--runs', '20'], 150, slow_disk, 'long'],
     'nemesis': [[files('../torture'), '--seconds', '20', '--seed', '1'], 40, [netbox, load], []],
-    'nemesis_long': [[files('../torture'), '--porcupine', '--seconds', '120'], 40, [netbox, load], 'long'],
+    'nemesis_long': [[files('../torture'), '--porcupine', '--seconds', '120'], 140, [netbox, load], 'long'],
     'certificate_rotation': [[files('../certificate-rotation'), '--seconds', '24', '--valid', '30', '--sessions', '50'],
         35, load, 'long'],
 }

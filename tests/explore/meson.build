@@ -11,7 +11,7 @@ explore = executable('explore', 'arena.c', 'explore.c', 'world.c',
     dependencies: [placement_dep, bugs_dep])
 test('explore', explore, args: ['100000'], suite: 'sim', protocol: 'exitcode', timeout: 300, priority: 10)
 test('explore_long', explore, suite: ['sim', 'long'], protocol: 'exitcode', timeout: 300, priority: 30)
-test('explore_bugs', explore, args: ['--bugs'], suite: ['bugs', 'long'], protocol: 'exitcode', timeout: 300, priority: 10)
+test('explore_bugs', explore, args: ['--bugs'], suite: ['bugs', 'long'], protocol: 'exitcode', timeout: 300, priority: 35)
 
 # The same search for names that move between clusters, within the bounds that moves.c explains. Arguments, STATES (more than there are), suites, seconds.
 bounds = {
