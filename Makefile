@@ -49,7 +49,7 @@ test-extra:
 	$(if $(SUITE),@target=$$(scripts/run-tests --needs extra $(SUITE)) && scripts/install-deps $$target)
 	@scripts/run-tests extra $(SUITE)
 
-# The long tests against two holders, lost data and memory errors, in an hour (tests/safety.txt; as root; SUITE as above).
+# The long tests against two holders, lost data and memory errors, within an hour (tests/safety.txt; as root; SUITE as above).
 test-safety:
 	$(install)
 	@scripts/run-tests safety $(SUITE)
