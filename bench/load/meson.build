@@ -21,7 +21,7 @@ bench_programs = [
     executable('floor', 'floor.c',
         dependencies: [base_dep],
         build_by_default: false),
-    executable('slow_sync', 'slow_sync.c',
+    executable('slow_sync', 'slow_sync.c', 'volume.c',
         dependencies: [base_dep, threads],
         build_by_default: false),
     executable('delay', 'delay.c',

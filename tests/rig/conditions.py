@@ -13,6 +13,7 @@ ENDS_WITH_US = ["setpriv", "--pdeathsig=KILL"]
 PROGRAMS = f"{BUILD}/bench/load"
 MEMORY = "/dev/shm"
 STALL_US = 200000
+MIB = 2**20
 
 
 class Conditions(NamedTuple):
@@ -20,13 +21,21 @@ class Conditions(NamedTuple):
     round_trip_us: int = 0  # between servers; a client is next to its server
     sync_us: tuple[int, int] = (0, 0)  # each sync takes from the first to the second, at random
     stall_every: int = 0  # one in this many syncs takes STALL_US; 0: none
+    bytes_per_s: int = 0  # the bandwidth of each slow disk; 0: unlimited
 
     def __str__(self) -> str:
         if self == Conditions():
             return "no distance, and this machine's disk"
         sync = " to ".join(f"{us / 1000:g}" for us in sorted(set(self.sync_us)))
         stalls = f", one in {self.stall_every} of {STALL_US // 1000} ms" if self.stall_every else ""
-        return f"a round trip of {self.round_trip_us / 1000:g} ms between servers; syncs of {sync} ms{stalls}"
+        limit = f"; disks of {self.bytes_per_s / MIB:.4g} MiB/s" if self.bytes_per_s else ""
+        return f"a round trip of {self.round_trip_us / 1000:g} ms between servers; syncs of {sync} ms{stalls}{limit}"
+
+    def slowed(self, factor: int) -> "Conditions":
+        """In slow motion. A stall keeps its length."""
+        least_us, most_us = self.sync_us
+        return self._replace(round_trip_us=self.round_trip_us * factor, sync_us=(least_us * factor, most_us * factor),
+                             bytes_per_s=self.bytes_per_s // factor)
 
     @property
     def has_slow_disks(self) -> bool:
@@ -40,7 +49,7 @@ class Conditions(NamedTuple):
     @property
     def on_disk(self) -> list[str]:
         """The command that runs a server on a disk of its own."""
-        numbers = map(str, (*self.sync_us, STALL_US, self.stall_every))
+        numbers = map(str, (*self.sync_us, STALL_US, self.stall_every, self.bytes_per_s))
         return [f"{PROGRAMS}/slow_sync", *numbers] if self.has_slow_disks else []
 
     def distant(self, ports: Mapping[int, int], stack: ExitStack) -> dict[int, int]:
@@ -75,4 +84,5 @@ class Conditions(NamedTuple):
 
 SSD = Conditions(round_trip_us=700, sync_us=(1000, 1000))
 ZONES = Conditions(round_trip_us=1000, sync_us=(2000, 2000))
+REGION = ZONES._replace(bytes_per_s=125 * MIB)  # a basic cloud volume
 CLOUD = Conditions(round_trip_us=1500, sync_us=(2000, 10000), stall_every=200)

@@ -33,6 +33,9 @@ test('bench_crowd', python, args: files('crowd_time.py'), env: {'PYTHONPATH': me
 test('bench_floor', python, args: files('floor.py'), env: rig_environment, depends: bench_programs,
     suite: ['cluster', 'long'], protocol: 'exitcode')
 
+test('bench_volume', python, args: files('volume.py'), env: rig_environment, depends: bench_programs,
+    suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 120)
+
 test('bench_scenarios', bench_run,
     args: ['--brief', '--against=none', 'bench', 'waiters', 'large-state', 'views', 'tls', 'teams'],
     env: rig_environment, depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],
