@@ -1,7 +1,7 @@
 /* load: plays many instances of services, each with its own session. All run on one thread, without
  * libfencelock, to leave the processors to the servers. bench/scenarios drives it.
  *
- *     load strict|fast SERVERS INSTANCES CONNECTIONS IDENTITIES TTL_MS [CERTIFICATE_DIRECTORY]
+ *     load strict|fast|bare SERVERS INSTANCES CONNECTIONS IDENTITIES TTL_MS [CERTIFICATE_DIRECTORY]
  *
  * Identity N is service-NNN, and locks names under service-NNN/. Each line of the input is a
  * command:
@@ -46,7 +46,7 @@
 
 enum kind { OPEN, FLOOD, POLITE_FLOOD, QUEUE, CLOSED, SETS, HOLD, SILENCE };
 
-/* Only `open` and `closed` work on the fast tier. */
+/* Only `open` and `closed` work on Redis. */
 static const char *const kinds[] = {
     /* Open loops: PACE acquires a second at planned times, from which latency counts. */
     [OPEN] = "open",   /* releases each lock; repeats an acquire that is refused for overload */
@@ -320,7 +320,7 @@ static void begin_run(const char *line)
     run.pace = strtoull(rest, NULL, 10);
     if (kind == FL_ARRAY_LEN(kinds) || run.count == 0 || run.pace == 0)
         load_fail(line, "expected report, finish, stop, or a kind of run and two numbers above 0");
-    if (load.tier == &load_fast && kind != OPEN && kind != CLOSED)
+    if (load.tier != &load_strict && kind != OPEN && kind != CLOSED)
         load_fail(line, "this run needs the strict tier");
     run.n_started = kind == SILENCE ? run.count : 0;
     reset_figures();
@@ -393,11 +393,24 @@ static void make_instances(const char *servers, const char *directory)
     }
 }
 
+static const struct load_tier *find_tier(const char *name)
+{
+    static const struct {
+        const char *name;
+        const struct load_tier *tier;
+    } tiers[] = {{"strict", &load_strict}, {"fast", &load_fast}, {"bare", &load_bare}};
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(tiers); i++)
+        if (strcmp(name, tiers[i].name) == 0)
+            return tiers[i].tier;
+    return NULL;
+}
+
 static bool read_arguments(int argc, char **argv)
 {
-    if (argc < 7 || argc > 8 || (strcmp(argv[1], "strict") != 0 && strcmp(argv[1], "fast") != 0))
+    load.tier = argc == 7 || argc == 8 ? find_tier(argv[1]) : NULL;
+    if (load.tier == NULL)
         return false;
-    load.tier = strcmp(argv[1], "fast") == 0 ? &load_fast : &load_strict;
     load.n_instances = (unsigned)strtoul(argv[3], NULL, 10);
     load.n_connections = (unsigned)strtoul(argv[4], NULL, 10);
     load.n_identities = (unsigned)strtoul(argv[5], NULL, 10);
@@ -420,7 +433,7 @@ int main(int argc, char **argv)
     pthread_t reader;
 
     if (!read_arguments(argc, argv))
-        load_fail("usage", "load strict|fast SERVERS INSTANCES CONNECTIONS IDENTITIES TTL_MS "
+        load_fail("usage", "load strict|fast|bare SERVERS INSTANCES CONNECTIONS IDENTITIES TTL_MS "
                            "[CERTIFICATE_DIRECTORY]");
     signal(SIGPIPE, SIG_IGN);
     raise_descriptor_limit();

@@ -1,4 +1,4 @@
-/* What the load generator (load.c) and its two tiers tell each other. */
+/* What the load generator (load.c) and its tiers tell each other. */
 #ifndef BENCH_LOAD_H
 #define BENCH_LOAD_H
 
@@ -38,7 +38,7 @@ struct load_tier {
     /* After load_refused(), it repeats the request that was refused. */
     void (*acquire)(struct load_lock *lock);
 };
-extern const struct load_tier load_strict, load_fast;
+extern const struct load_tier load_strict, load_fast, load_bare;
 
 extern struct fl_loop *load_loop;
 

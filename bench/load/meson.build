@@ -1,6 +1,6 @@
 # For `make bench`, which needs none of the tests' packages.
 bench_programs = [
-    executable('load', 'load.c', 'fast.c', 'strict.c',
+    executable('load', 'load.c', 'bare.c', 'fast.c', 'strict.c',
         dependencies: [fast_dep, proto_dep, rpc_client_dep],
         build_by_default: false),
     executable('idle', 'idle.c',
