@@ -95,11 +95,24 @@ def print_row(title: str, cells: list[str], columns: dict[str, str]) -> None:
     print(f"{title:32}", *(text.rjust(len(column) + 2) for text, column in zip(cells, columns)))
 
 
-def print_medians(results: dict[str, list[Figures]], columns: dict[str, str] = COLUMNS) -> list[Figures]:
+def print_range(runs: list[Figures], columns: dict[str, str]) -> None:
+    """Of the runs that have each figure. If some lack one, a third row counts the others."""
+    measured = [[run[column] for run in runs if not math.isnan(run.get(column, math.nan))] for column in columns]
+    for title, pick in ("  lowest", min), ("  highest", max):
+        print_row(title, [cell(pick(values or [math.nan]), spec) for values, spec in zip(measured, columns.values())],
+                  columns)
+    if any(0 < len(values) < len(runs) for values in measured):
+        print_row("  runs with this figure", [str(len(values)) for values in measured], columns)
+
+
+def print_medians(results: dict[str, list[Figures]], columns: dict[str, str] = COLUMNS,
+                  has_ranges: bool = False) -> list[Figures]:
     medians = [medians_of(runs, columns) for runs in results.values()]
     print_row("", list(columns), columns)
     for title, figures in zip(results, medians):
         print_row(title, [cell(figures[column], spec) for column, spec in columns.items()], columns)
+        if has_ranges and len(results[title]) > 1:
+            print_range(results[title], columns)
     return medians
 
 
