@@ -20,7 +20,9 @@ COUNTS = {
     "rounds": (1, 1, "the figures are medians of this many runs"),
     "instances": (5, 20, "sessions of the region, each with its connection"),
     "held": (0, 2000, "locks that the region's sessions hold"),
-    "slow-motion": (1, 1, "the region's network, disks and clients are N times slower, as if the CPUs were faster"),
+    "held-fast": (0, 200, "fast locks that stay held on each of the region's primaries; one client has 3 in 10"),
+    "slow-motion": (1, 1, "the region's network, disks, clients and renewals are N times slower, as if the CPUs were "
+                          "faster; default: 1, but for the part `together` the smallest N that fits this machine"),
     "nodes": (1, 5, "of the cluster"),
     "sessions": (1, 50, "of the load generator"),
     "connections": (1, 10, "that these sessions share"),

@@ -9,7 +9,7 @@ import rig
 from rig.conditions import ENDS_WITH_US
 from rig.machine import Ticks, doubt, read_ticks
 
-from .servers import IDENTITIES, Nodes, Redis
+from .servers import IDENTITIES, Nodes, Primaries, Redis
 
 CONNECTING_AT_ONCE = 256
 CONNECTING_AT_ONCE_TLS = 6  # on a busy machine, more handshakes would time out
@@ -33,13 +33,14 @@ def p99(figures: Figures) -> str:
 class Load:
     """A generator whose sessions are all open. It ends with its servers. load.c lists its runs and figures."""
 
-    def __init__(self, servers: Nodes | Redis, sessions: int, ttl_ms: int, connections: int | None = None,
+    def __init__(self, servers: Nodes | Redis | Primaries, sessions: int, ttl_ms: int, connections: int | None = None,
                  through: list[int] | None = None, program: str = f"{rig.BUILD}/bench/load/load",
                  only_certificate: str | None = None) -> None:
         """`only_certificate`: a directory whose certificate for the first identity serves all connections."""
         connections = min(connections or sessions, sessions)
-        if resource.getrlimit(resource.RLIMIT_NOFILE)[0] < connections + SPARE_DESCRIPTORS:
-            raise SystemExit(f"{connections:,} connections need more file descriptors: raise `ulimit -Hn`")
+        sockets = connections * (len(servers.servers) if isinstance(servers, Primaries) else 1)
+        if resource.getrlimit(resource.RLIMIT_NOFILE)[0] < sockets + SPARE_DESCRIPTORS:
+            raise SystemExit(f"{sockets:,} connections need more file descriptors: raise `ulimit -Hn`")
         self.servers, self.sessions = servers, sessions
         self.process = servers.helpers.enter_context(rig.Process(
             *ENDS_WITH_US, program, servers.tier, servers.endpoints(through), sessions, connections,

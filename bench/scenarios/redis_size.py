@@ -8,12 +8,12 @@ from rig.conditions import ENDS_WITH_US, PROGRAMS
 
 from . import scenario, ttl_ms_of
 from .generator import Figures, Load
+from .held_locks import LOCKS_PER_HOLDER
 from .region import COSTS, with_cpu_per_lock
 from .servers import IDENTITIES, Redis, certificates
 from .table import FAST_RATE, Run, in_turns, open_loop, play_runs, print_medians, timed
 
 SHARES_OF_A_REGION = (0.25, 0.5, 1, 1.5)
-LOCKS_PER_HOLDER = 1000
 RENEWAL_S = 10 / 3  # bench/load/idle.c has a TTL of 10 s
 
 

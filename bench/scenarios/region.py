@@ -1,4 +1,4 @@
-"""What the whole load of a region costs one node and one Redis, against a release."""
+"""What the whole load of a region costs its nodes and its Redis primaries, against a release."""
 import math
 import statistics
 from argparse import Namespace
@@ -7,21 +7,25 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from rig.conditions import ZONES, Conditions
+from rig.conditions import REGION, Conditions
 from rig.machine import usable_cores
 
 from . import TTL_MS, scenario, ttl_ms_of
+from .fast_tier import PRIMARIES, Clients, clients_of, fast_run
 from .generator import Figures, Load
-from .library import AGAINST, DAEMON, GENERATOR, programs_of
+from .held_locks import LARGE_HOLDER_SHARE
+from .library import AGAINST, GENERATOR, programs_of
 from .pairs import compare_with_release
-from .servers import IDENTITIES, Nodes, Redis, certificates
-from .table import (FAST_RATE, STRICT_RATE, Run, in_turns, open_loop, play_runs, print_comparison, print_medians,
-                    print_run, run_together)
+from .servers import IDENTITIES, Nodes, certificates
+from .slow_motion import Trial, play_trial, print_simulation, smallest_factor
+from .table import STRICT_RATE, Run, in_turns, open_loop, play_runs, print_medians, print_ratio, print_run, run_together
 
-BOTH_TIERS_CORES = 2.5  # five nodes, Redis, and both generators
+BOTH_TIERS_CORES = 2.5  # at least, in real time: five nodes, Redis, and both generators
+TIERS = ("strict", "fast")
+TRIAL_S = 5
 HOLD_IN_FLIGHT = 4096
 SETTLING_S = 10
-REDIS_S = 10  # Redis has no snapshots to wait for
+REDIS_S = 10  # Redis has no snapshots to wait for, and renews each held lock three times
 COSTS = {"operations/s": ",.0f", "p50 ms": ".2f", "p99 ms": ".2f", "CPU us/lock": ".1f", "server cores": ".2f"}
 # A follower's figures are means. "snapshot cores" is what each node's children take beside its own share.
 # "wait/work" is the time that the nodes' event loops wait for a processor, divided by the time that they run.
@@ -31,11 +35,12 @@ NODE_COSTS = COSTS | {"longest ms": ".1f", "snapshots": ".0f", "longest fork ms"
 REDIS_COSTS = COSTS | {"Redis MiB": ",.0f"}
 
 
+def changed(options: Namespace, **changes: object) -> Namespace:
+    return Namespace(**vars(options) | changes)
+
+
 def conditions_of(options: Namespace) -> Conditions:
-    if options.local:
-        return Conditions()
-    return Conditions(ZONES.round_trip_us * options.slow_motion,
-                      tuple(us * options.slow_motion for us in ZONES.sync_us))
+    return Conditions() if options.local else REGION.slowed(options.slow_motion)
 
 
 def settle(nodes: Nodes, run: Run) -> None:
@@ -59,10 +64,10 @@ def strict_run(options: Namespace, certs: Any, daemon: str) -> Iterator[tuple[No
 
 
 @contextmanager
-def fast_run(options: Namespace, certs: Any, generator: str) -> Iterator[tuple[Redis, Run]]:
-    with Redis(options.instances, certs) as redis:
-        load = Load(redis, options.instances, ttl_ms_of(options), program=generator)
-        yield redis, open_loop(load, FAST_RATE, options.seconds)
+def both_runs(options: Namespace, certs: Any, daemon: str, clients: Clients) -> Iterator[tuple[Run, Run]]:
+    """The nodes are filled first: that takes all processors, and would bunch the renewals of fast locks."""
+    with strict_run(options, certs, daemon) as (_, strict), fast_run(options, certs, clients, PRIMARIES) as (_, fast):
+        yield strict, fast
 
 
 def with_cpu_per_lock(figures: Figures) -> Figures:
@@ -92,59 +97,101 @@ def measure_nodes(options: Namespace, certs: Any, daemon: str) -> Figures:
             "follower MiB": statistics.mean(map(nodes.resident_kb, followers)) / 1024}
 
 
-def measure_redis(options: Namespace, certs: Any, generator: str) -> Figures:
-    with fast_run(options, certs, generator) as (redis, run):
+def measure_redis(options: Namespace, certs: Any, clients: Clients, round_trip_us: int) -> Figures:
+    with fast_run(options, certs, clients, round_trip_us=round_trip_us) as (primaries, run):
         figures, = run_together(run)
-        return with_cpu_per_lock(figures) | {"Redis MiB": int(redis.info("used_memory_rss")) / 2**20}
+        return with_cpu_per_lock(figures) | {"Redis MiB": int(primaries.servers[0].info("used_memory_rss")) / 2**20}
+
+
+def measure_both(options: Namespace, certs: Any, daemon: str, clients: Clients) -> dict[str, Figures]:
+    with both_runs(options, certs, daemon, clients) as runs:
+        return dict(zip(TIERS, map(with_cpu_per_lock, run_together(*runs))))
+
+
+def fitting_factor(options: Namespace, certs: Any, daemon: str, clients: Clients) -> int:
+    """The trials hold no strict locks, which take long to acquire and need no renewals of their own."""
+    def try_factor(factor: int) -> Trial:
+        with both_runs(changed(options, slow_motion=factor, held=0, seconds=TRIAL_S), certs, daemon, clients) as runs:
+            return play_trial(*runs)
+
+    least: int = math.ceil(BOTH_TIERS_CORES / usable_cores())
+    return least if options.brief else smallest_factor(least, try_factor)
+
+
+def describe_nodes(options: Namespace) -> str:
+    return f"five nodes, {options.held:,} held locks; {conditions_of(options)}"
+
+
+def describe_primary(options: Namespace) -> str:
+    return (f"all connections, its share of the rate, and {options.held_fast:,} held locks, "
+            f"of which one client has {options.held_fast * LARGE_HOLDER_SHARE:,.0f}")
+
+
+def print_results(options: Namespace, results: dict[str, list[Figures]], columns: dict[str, str]) -> None:
+    medians = dict(zip(results, print_medians(results, columns, has_ranges=True)))
+    for title, theirs in medians.items():
+        if title.endswith("release"):
+            print_ratio(medians[title.replace("release", "this tree")], theirs, title.replace("release", "ratio"))
+    if options.slow_motion > 1:
+        print_simulation(results, options.slow_motion)
+        if options.local:
+            print(f"--local does not slow the disk, so the simulated disk is {options.slow_motion} times as fast too")
 
 
 def play_strict(options: Namespace, certs: Any) -> None:
-    print(f"five nodes, {options.held:,} held locks; {conditions_of(options)}")
-    if options.slow_motion > 1:
-        print(f"slow motion: divide the latencies by {options.slow_motion}")
+    options = changed(options, slow_motion=options.slow_motion or 1)
+    print(describe_nodes(options))
     runs = {f"strict, {name}": partial(measure_nodes, options, certs, daemon)
             for name, daemon in programs_of(options).items()}
-    print_comparison(in_turns(options.rounds, runs), NODE_COSTS)
+    print_results(options, in_turns(options.rounds, runs), NODE_COSTS)
 
 
 def play_fast(options: Namespace, certs: Any) -> None:
-    """The scripts that Redis runs are part of the generator, as they are of each client."""
-    options = Namespace(**vars(options) | {"seconds": min(options.seconds, REDIS_S)})
+    """Primaries share nothing in a deployment, not even a core, so one stands for all."""
+    factor = options.slow_motion or 1
+    options = changed(options, slow_motion=factor, seconds=min(options.seconds, REDIS_S * factor))
 
     @contextmanager
     def set_up(generator: str) -> Iterator[Run]:
-        with fast_run(options, certs, generator) as (_, run):
+        """Holds no locks, because one build's renewals would continue during the other's turns."""
+        with fast_run(options, certs, Clients(generator)) as (_, run):
             yield run
 
-    generators = programs_of(options, GENERATOR)
-    compare_with_release("one Redis", options.rounds, generators, set_up)
-    print("one Redis, in unbroken runs")
-    runs = {"fast, this tree": partial(measure_redis, options, certs, generators["this tree"])}
-    print_medians(in_turns(options.rounds, runs), REDIS_COSTS)
+    title, builds = f"one of {PRIMARIES} primaries", clients_of(options)
+    compare_with_release(f"{title} without held locks", options.rounds, programs_of(options, GENERATOR), set_up)
+    print(f"{title}, in unbroken runs: it has {describe_primary(options)}")
+    print("the floor is a bare SET NX lock, without held locks")
+    builds["floor"] = Clients(builds["this tree"].generator, tier="bare")
+    distant = {} if options.local else {f"fast, {REGION.round_trip_us / 1000:g} ms away": REGION.round_trip_us}
+    runs = {f"{place}, {name}": partial(measure_redis, options, certs, clients, round_trip_us)
+            for place, round_trip_us in ({"fast": 0} | distant).items() for name, clients in builds.items()}
+    print_results(options, in_turns(options.rounds, runs), REDIS_COSTS)
 
 
 def play_together(options: Namespace, certs: Any) -> None:
-    if usable_cores() < BOTH_TIERS_CORES and not options.brief:
-        print(f"both tiers together are not measured: with their generators they need {BOTH_TIERS_CORES} cores, "
-              f"and this machine has {usable_cores():g}")
-        return
-    daemon, generator = (programs_of(options, program)["this tree"] for program in (DAEMON, GENERATOR))
-    results: dict[str, list[Figures]] = {"together: strict": [], "together: fast": []}
-    with strict_run(options, certs, daemon) as (_, strict), fast_run(options, certs, generator) as (_, fast):
-        for _ in range(options.rounds):
-            for title, figures in zip(results, run_together(strict, fast)):
-                results[title].append(with_cpu_per_lock(figures))
-                print_run(title, figures)
-    print_medians(results, COSTS)
+    def print_tiers(name: str, both: dict[str, Figures]) -> None:
+        for tier, figures in both.items():
+            print_run(f"together: {tier}, {name}", figures)
+
+    daemons, clients = programs_of(options), clients_of(options)
+    factor = options.slow_motion or fitting_factor(options, certs, daemons["this tree"], clients["this tree"])
+    options = changed(options, slow_motion=factor)
+    print(f"both tiers together, in {f'slow motion by {factor}' if factor > 1 else 'real time'}",
+          describe_nodes(options), f"{PRIMARIES} primaries without distance: each has {describe_primary(options)}",
+          sep="\n")
+    runs = {name: partial(measure_both, options, certs, daemons[name], clients[name]) for name in daemons}
+    results = in_turns(options.rounds, runs, print_tiers)
+    print_results(options, {f"together: {tier}, {name}": [both[tier] for both in rounds]
+                            for tier in TIERS for name, rounds in results.items()}, COSTS)
 
 
 PARTS = {"strict": play_strict, "fast": play_fast, "together": play_together}
 
 
-@scenario("bench", seconds=180, rounds=1, parts=",".join(PARTS), instances=1200, held=2000000, slow_motion=1,
-          plain=False, local=False, daemon=False, against=AGAINST)
+@scenario("bench", seconds=180, rounds=1, parts=",".join(PARTS), instances=1200, held=2000000, held_fast=100000,
+          slow_motion=False, plain=False, local=False, daemon=False, against=AGAINST)
 def region(options: Namespace) -> None:
-    """the steady load of a region: latency, CPU time and memory of the nodes and of one Redis, against a release"""
+    """the steady load of a region: latency, CPU time and memory of the nodes and of Redis, against a release"""
     print(f"{options.instances:,} connections to each tier, "
           f"{'no TLS' if options.plain else 'TLS, 150 identities with rules'}")
     with certificates(not options.plain, IDENTITIES) as certs:

@@ -178,3 +178,35 @@ class Redis(rig.Redis):  # type: ignore[misc]
 
     def disk_work(self) -> DiskWork:
         return DiskWork(0, [], False)  # it keeps its data in memory
+
+
+class Primaries:
+    """Independent Redis servers that share the names. `distance` lies between them and their clients."""
+
+    def __init__(self, count: int, connections: int, certs: Any = None, distance: Conditions = Conditions(),
+                 tier: str = "fast") -> None:
+        self.certs, self.tier = certs, tier
+        with ExitStack() as stack:
+            self.servers: list[Redis] = [stack.enter_context(Redis(connections, certs)) for _ in range(count)]
+            ports = {i: int(server.endpoints().rpartition(":")[2]) for i, server in enumerate(self.servers)}
+            self.ports = distance.distant(ports, stack)
+            self.helpers = stack.pop_all()  # what is added later ends before the servers
+
+    def __enter__(self) -> "Primaries":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.helpers.close()
+
+    def endpoints(self, _ids: object = None) -> str:
+        return ",".join(f"127.0.0.1:{port}" for port in self.ports.values())
+
+    def connections(self) -> list[int]:
+        """Of each server, without the connection that asks."""
+        return [int(server.info("connected_clients")) - 1 for server in self.servers]
+
+    def cpu_seconds(self) -> float:
+        return math.fsum(server.cpu_seconds() for server in self.servers)
+
+    def disk_work(self) -> DiskWork:
+        return DiskWork(0, [], False)

@@ -36,6 +36,14 @@ test('bench_floor', python, args: files('floor.py'), env: rig_environment, depen
 test('bench_volume', python, args: files('volume.py'), env: rig_environment, depends: bench_programs,
     suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 120)
 
+test('bench_region_figures', python, args: files('region_figures.py'),
+    env: {'PYTHONPATH': meson.project_source_root() / 'bench'}, suite: 'tooling', protocol: 'exitcode')
+
+test('bench_region', python, args: files('region_load.py'),
+    env: rig_environment + {'PYTHONPATH': meson.project_source_root() / 'bench'},
+    depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],
+    suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 300)
+
 test('bench_scenarios', bench_run,
     args: ['--brief', '--against=none', 'bench', 'waiters', 'large-state', 'views', 'tls', 'teams'],
     env: rig_environment, depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],
