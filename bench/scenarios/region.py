@@ -22,7 +22,7 @@ from .table import STRICT_RATE, Run, in_turns, open_loop, play_runs, print_media
 
 BOTH_TIERS_CORES = 2.5  # at least, in real time: five nodes, Redis, and both generators
 TIERS = ("strict", "fast")
-TRIAL_S = 5
+TRIAL_S = 5  # is slowed too: the wait for the last lock must stay too short to lower the rate
 HOLD_IN_FLIGHT = 4096
 SETTLING_S = 10
 REDIS_S = 10  # Redis has no snapshots to wait for, and renews each held lock three times
@@ -111,7 +111,8 @@ def measure_both(options: Namespace, certs: Any, daemon: str, clients: Clients) 
 def fitting_factor(options: Namespace, certs: Any, daemon: str, clients: Clients) -> int:
     """The trials hold no strict locks, which take long to acquire and need no renewals of their own."""
     def try_factor(factor: int) -> Trial:
-        with both_runs(changed(options, slow_motion=factor, held=0, seconds=TRIAL_S), certs, daemon, clients) as runs:
+        trial = changed(options, slow_motion=factor, held=0, seconds=TRIAL_S * factor)
+        with both_runs(trial, certs, daemon, clients) as runs:
             return play_trial(*runs)
 
     least: int = math.ceil(BOTH_TIERS_CORES / usable_cores())

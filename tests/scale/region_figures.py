@@ -4,6 +4,7 @@ import io
 import math
 import unittest
 from argparse import Namespace
+from unittest import mock
 
 from rig.conditions import MIB, Conditions
 from scenarios import region
@@ -45,6 +46,13 @@ class SlowMotion(unittest.TestCase):
     def test_the_first_factor_that_keeps_the_rate_with_time_to_spare_is_chosen(self) -> None:
         trials = {2: Trial(0.95, 1), 3: Trial(0.5, 0.9), 4: Trial(0.8, 1), 5: Trial(0.5, 1)}
         self.assertEqual(smallest_factor(2, trials.__getitem__), 4)
+
+    def test_a_trial_is_slowed_too(self) -> None:
+        both_runs = mock.MagicMock()
+        with mock.patch.multiple(region, both_runs=both_runs, usable_cores=lambda: 0.25,
+                                 play_trial=lambda: Trial(0.5, 1)):
+            self.assertEqual(region.fitting_factor(Namespace(brief=False), None, "", region.Clients("")), 10)
+        self.assertEqual(both_runs.call_args.args[0].seconds, 10 * region.TRIAL_S)
 
     def test_the_search_ends_on_a_machine_that_is_always_busy(self) -> None:
         with self.assertRaisesRegex(SystemExit, "give --slow-motion"):
