@@ -163,8 +163,8 @@ static struct verdict receive_call(void)
     struct seccomp_notif call = {0};
     struct verdict verdict;
 
-    while (ioctl(disk.syncs, SECCOMP_IOCTL_NOTIF_RECV, &call) <
-           0) /* ENOENT: the caller has ended */
+    /* ENOENT: the caller has ended. */
+    while (ioctl(disk.syncs, SECCOMP_IOCTL_NOTIF_RECV, &call) < 0)
         require(errno == EINTR || errno == ENOENT, "slow_sync: cannot receive a sync");
     verdict = (struct verdict){.call = call.id};
     if (call.data.nr == SYS_fsync || call.data.nr == SYS_fdatasync)
