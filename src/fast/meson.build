@@ -9,6 +9,7 @@ fast_pure = files(
     'tier_errands.c',
     'tier_holds.c',
     'tier_queues.c',
+    'tier_renewals.c',
     'tier_replies.c',
     'tier_routes.c',
     'tier_strict.c',

@@ -90,10 +90,6 @@ void fl_tier__send_now(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t
 void fl_tier__send_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 /* Schedules the next command. No effect while a command is in progress. */
 void fl_tier__schedule_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t at_ms);
-/* For an idle hold whose grant or renewal has succeeded. */
-void fl_tier__schedule_renewal(struct fl_tier *tier, struct fl_fast_hold *hold);
-/* Renews the hold, and others with it (X3). */
-void fl_tier__renew(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 int fl_tier__begin(struct fl_tier *tier, struct fl_fast_hold *hold, unsigned bucket,
                    enum fl_fast_state state);
 /* The caller must call on_done. */
@@ -114,6 +110,13 @@ void fl_tier__revoke(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t n
 void fl_tier__note_refusal(struct fl_tier *tier, const struct fl_fast_hold *hold,
                            char text[REFUSAL_BYTES]);
 void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+
+/* --- tier_renewals.c --- */
+
+/* For an idle hold whose grant or renewal has succeeded. */
+void fl_tier__schedule_renewal(struct fl_tier *tier, struct fl_fast_hold *hold);
+/* Renews the hold, and others with it (X3). */
+void fl_tier__renew(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 
 /* --- tier_queues.c --- */
 
