@@ -22,6 +22,10 @@
 #define SPARE_STEP_BYTES (UINT64_C(1) << 20)
 #define SPARE_ZERO_BYTES (UINT64_C(64) * 1024)
 #define TRASH_STEP_BYTES (UINT64_C(8) << 20)
+/* Nodes take turns at those steps, by their ID modulo this number. A turn lasts while the log grows
+ * by this part of a segment: an eighth of a step, with the default size. */
+#define SPARE_TURNS     8
+#define SPARE_TURN_PART 128
 /* Segments are read in pieces of this size. */
 #define PIECE_SIZE 65536u
 
@@ -331,6 +335,7 @@ static int adopt_spare(struct fl_log *log, uint64_t number)
     fl_direct__open(log->files, &log->direct, name);
     push_segment(log, number, log->spare.size);
     log->spare = SPARE_NONE;
+    log->has_rotated = true;
     return 0;
 }
 
@@ -485,15 +490,31 @@ int fl_log__reset(struct fl_log *log, uint64_t next_index)
     return 0;
 }
 
+/* How much of the spare segment should be ready. Appends wait for each step, and the logs of all
+ * nodes grow alike. So each node lags behind its log by a different part of a step, and the others
+ * can commit meanwhile. */
+static uint64_t spare_goal(struct fl_log *log)
+{
+    uint64_t turn = log->files->identity.node_id % SPARE_TURNS;
+    uint64_t lag = last_segment(log)->size / SPARE_TURN_PART * turn;
+
+    return log->tail > lag ? log->tail - lag : 0;
+}
+
 int fl_log__prepare(struct fl_log *log)
 {
-    int r = fl_spare__begin(log->files, &log->spare, log->segment_bytes);
-    uint64_t want = log->spare.ready + PREPARE_BYTES;
+    uint64_t goal = spare_goal(log), want;
+    int r;
 
+    /* The allocation waits for the node's turn too. But a start must find a full disk at once. */
+    if (goal == 0 && log->has_rotated)
+        return 0;
+    r = fl_spare__begin(log->files, &log->spare, log->segment_bytes);
     if (r < 0)
         return r;
-    r = spare_advance(log->files, &log->spare, want < log->tail ? want : log->tail);
-    return r < 0 ? r : log->spare.ready < log->tail && log->spare.ready < log->spare.size;
+    want = log->spare.ready + PREPARE_BYTES;
+    r = spare_advance(log->files, &log->spare, want < goal ? want : goal);
+    return r < 0 ? r : log->spare.ready < goal && log->spare.ready < log->spare.size;
 }
 
 /* --- Recovery --- */

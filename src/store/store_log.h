@@ -49,6 +49,7 @@ struct fl_log {
     bool is_dirty;  /* a write failed on a full disk: only the same records may be written again */
     bool owes_mark; /* that write was a marker */
     bool needs_proof; /* a write had a blank sector, so damage to it would look like a crash */
+    bool has_rotated; /* a segment was begun since the start */
     bool salvages, is_salvaged; /* see struct fl_store_config and struct fl_store_recovered */
     struct fl_spare spare;
     struct fl_trash trash; /* old segments and snapshots */

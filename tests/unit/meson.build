@@ -29,7 +29,7 @@ unit_tests = [
     ['net', ['net_tls'], ['../../src/cli/keys/certificate.c', '../../src/cli/sync.c'], [net_dep, openssl]],
     ['recovery', ['raft_backup'], [], [recovery_dep]],
     ['raft', ['raft_fitness', 'raft_gossip', 'raft_message'], [], [raft_dep]],
-    ['store', ['raft_store', 'raft_store_golden'], [], [raft_dep]],
+    ['store', ['raft_store', 'raft_store_golden', 'raft_store_turns'], [], [raft_dep]],
     ['raft', ['raft_driver', 'raft_identity'], ['raft/driver_rig.c'], [raft_dep, threads]],
     ['raft', ['raft_membership'], ['raft/engine_rig.c'], [raft_dep]],
     ['raft', ['raft_transfer'], [], [raft_dep, declare_dependency(link_args: ['-Wl,--wrap=fl_boot_ms',
