@@ -74,6 +74,7 @@ static void run_due(struct fl_tier *tier, uint64_t now_ms)
 void fl_tier_tick(struct fl_tier *tier, uint64_t now_ms)
 {
     run_due(tier, now_ms);
+    fl_tier__renew_early(tier, now_ms);
     fl_tier__tick_conns(tier, now_ms);
     fl_tier__tick_slots(tier, now_ms);
 }
@@ -82,8 +83,9 @@ uint64_t fl_tier_next_ms(const struct fl_tier *tier)
 {
     const struct fl_heap_node *node = fl_heap_first(&tier->due);
     uint64_t conns_ms = min_u64(fl_tier__next_conn_ms(tier), fl_tier__slots_due_ms(tier));
+    uint64_t holds_ms = node != NULL ? node->key : UINT64_MAX;
 
-    return node != NULL && node->key < conns_ms ? node->key : conns_ms;
+    return min_u64(conns_ms, min_u64(holds_ms, fl_tier__early_renewal_ms(tier)));
 }
 
 /* ---- Requests of the owner ---- */
@@ -239,6 +241,7 @@ int fl_tier_init(struct fl_tier *tier, struct fl_fast_shards *shards, uint64_t s
         fl_list_init(&tier->chains[i]);
     for (size_t i = 0; i < FL_FAST_BUCKETS; i++)
         fl_list_init(&tier->renewals[i]);
+    fl_list_init(&tier->pace.holds);
     fl_random_init(&tier->random, seed);
     tier->process_id = fl_random_u64(&tier->random);
     return FL_OK;

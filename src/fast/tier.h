@@ -10,7 +10,8 @@
  *   X2   Only our own key is extended or deleted. Our lease ends before the key can expire: at the
  *        send time of the successful attempt + the ttl without the margin of base/lease.h.
  *   X3   A renewal that is due takes along the locks of its bucket that are at least half due.
- *        So they share a script, and stay together.
+ *        So they share a script, and stay together. Such bursts are small, and have a pace. Locks
+ *        that would be due faster are renewed earlier, and none is renewed later.
  *   C33  If a server does not know a script, its text is sent.
  *   C35  A grant whose lease has (almost) expired on arrival is requested again, or released.
  *   C37  A failed renewal is repeated until the lease ends. After a reconnect, all holds are
@@ -193,6 +194,7 @@ struct fl_fast_hold {
     uint64_t wait_until_ms, give_up_ms;
     struct fl_list place_link;   /* in one of the shard's lists, by `place` */
     struct fl_list renewal_link; /* in tier->renewals */
+    struct fl_list pace_link;    /* in tier->pace.holds */
     struct fl_list queue;        /* in the waiters of waits_in */
     struct fl_fast_queue *waits_in;
     struct fl_heap_node due;
@@ -288,6 +290,20 @@ struct fl_tier_shard {
     char why[FL_FAST_WHY_BYTES];
 };
 
+/* Locks that were granted or renewed faster than the pace (tier_renewals.c). */
+struct fl_tier_bunch {
+    uint64_t excess;  /* the backlog beyond one burst; 0: no bunch */
+    uint64_t sent_ms; /* of its last lock */
+};
+
+struct fl_tier_pace {
+    struct fl_list holds; /* of fl_fast_hold.pace_link: as tier->renewals, but of all buckets */
+    uint64_t next_us;     /* the earliest time of the next burst */
+    /* How many grants and renewals would still have waited at that time, had they kept the pace. */
+    uint64_t backlog, backlog_ms;
+    struct fl_tier_bunch largest, later; /* `later` stands for all that follow the largest */
+};
+
 #define FL_TIER_CHAINS 1024 /* constant, so that lookups cannot fail */
 
 struct fl_tier {
@@ -305,6 +321,7 @@ struct fl_tier {
     struct fl_heap due;
     /* Of fl_fast_hold.renewal_link: idle held locks, in the order of their last renewal. */
     struct fl_list renewals[FL_FAST_BUCKETS];
+    struct fl_tier_pace pace;
     struct fl_list chains[FL_TIER_CHAINS]; /* of fl_fast_queue.chain, by name */
     struct fl_prefix_list *strict;         /* reserved for the strict tier, owned; NULL: none */
     struct fl_fast_counts counts;

@@ -67,6 +67,11 @@ static inline uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+static inline uint64_t max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 /* --- tier.c --- */
 
 /* FL_E_CLOSED, FL_E_NOMEM. */
@@ -115,8 +120,14 @@ void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, 
 
 /* For an idle hold whose grant or renewal has succeeded. */
 void fl_tier__schedule_renewal(struct fl_tier *tier, struct fl_fast_hold *hold);
+/* For a hold that stops being idle, or ends. */
+void fl_tier__unlist_renewal(struct fl_fast_hold *hold);
 /* Renews the hold, and others with it (X3). */
 void fl_tier__renew(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
+/* When locks must be renewed before their timers; UINT64_MAX: no need. */
+uint64_t fl_tier__early_renewal_ms(const struct fl_tier *tier);
+/* Call it after the timers, which end the expired leases. */
+void fl_tier__renew_early(struct fl_tier *tier, uint64_t now_ms);
 
 /* --- tier_queues.c --- */
 
