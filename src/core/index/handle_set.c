@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "core/index/prefetch.h"
 
 #define CAPACITY_MIN 64
 /* Smaller tables are never shrunk: thousands of names that come and go with each entry would make
@@ -86,6 +87,7 @@ static uint32_t find_in(const struct fl_handle_set *set, const struct fl_handle_
     if (table->len == 0)
         return 0;
     i = home_of(table, hash);
+    __builtin_prefetch(&table->slots[i]);
     /* A handle nearer to its home would have been displaced. */
     for (; is_taken(table, i) && (there = steps_at(set, table, i)) >= steps; steps++) {
         if (there == steps && match(set->owner, table->slots[i], key))
@@ -167,7 +169,7 @@ static void begin_resize(struct fl_handle_set *set, size_t capacity)
     set->now.len = 0;
 }
 
-static void expect(const struct fl_handle_table *table, uint64_t hash)
+FL_PREFETCHER void expect(const struct fl_handle_table *table, uint64_t hash)
 {
     size_t home = home_of(table, hash);
 

@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "core/index/prefetch.h"
 #include "core/internal.h"
 
 #define RUN_END UINT32_MAX
@@ -12,6 +13,8 @@
 #define LEAF_MAX 60u
 /* 488 bytes. */
 #define INNER_MAX 40u
+/* Of a key, for a comparison. */
+#define PREFETCH_BYTES (2 * FL_CACHE_LINE_BYTES)
 
 struct leaf {
     uint32_t parent; /* an inner node; 0: this is the root */
@@ -90,15 +93,20 @@ static void free_lows_of(struct order *order, uint32_t handle)
 
 /* --- Inner nodes --- */
 
-/* The last child whose key is not above the name. */
+/* The last child whose key is not above the name. In a large tree each key is a cache miss, so both
+ * keys that may come next are fetched meanwhile. */
 static unsigned child_for(const struct inner *inner, struct fl_str name)
 {
     unsigned first = 0, end = inner->n;
 
+    fl_prefetch(inner, sizeof *inner);
     while (end - first > 1) {
         unsigned middle = (first + end) / 2;
         const struct low *low = inner->lows[middle];
 
+        fl_prefetch(low, PREFETCH_BYTES);
+        fl_prefetch(inner->lows[(first + middle) / 2], PREFETCH_BYTES);
+        fl_prefetch(inner->lows[(middle + end) / 2], PREFETCH_BYTES);
         if (fl_str_compare((struct fl_str){low->text, low->len}, name) <= 0)
             first = middle;
         else
@@ -345,8 +353,11 @@ static unsigned place_for(const struct fl_machine *m, const struct leaf *leaf, s
 
     while (first < end) {
         unsigned middle = (first + end) / 2;
-        int order = fl_str_compare(name_at(m, leaf, middle), name);
+        int order;
 
+        __builtin_prefetch(name_at(m, leaf, (first + middle) / 2).data);
+        __builtin_prefetch(name_at(m, leaf, (middle + end) / 2).data);
+        order = fl_str_compare(name_at(m, leaf, middle), name);
         if (order < 0 || (after && order == 0))
             first = middle + 1;
         else
