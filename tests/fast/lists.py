@@ -91,6 +91,19 @@ class Lists(unittest.TestCase):
         stub.CloseSession(session_id=session)
         wait_for(lambda: not self.redis("KEYS", "*lock:paged/*"), "the release of all locks")
 
+    def test_entries_with_equal_tokens_are_read_across_the_end_of_a_page(self):
+        stub = self.bed.lock(1)
+        session = stub.create_session(ttl_ms=3600000)
+        token = stub.Acquire(session_id=session, name="real", tier=lock_pb2.FAST).fast_token
+        key, = self.redis("KEYS", f"*:{session}")
+        self.redis("ZADD", key, *(word for number in range(PAGE) for word in (ENTRIES + token, f"! {number}")))
+        self.bed.terminate(1)  # now only the list has the lock
+        self.bed.start(1)
+        self.bed.converged()
+        self.redis("EXPIRE", "fencelock:lock:real", 600)
+        stub.KeepAlive(session_id=session)
+        self.assertGreater(self.redis("TTL", "fencelock:lock:real"), 600)
+
 
 class ListsOfLocks(unittest.TestCase):
     def test_small_pages_need_no_more_scans_among_other_keys_and_miss_no_lock(self):

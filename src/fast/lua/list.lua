@@ -69,7 +69,11 @@ local function read_after(score)
     if #members < PAGE then
         return {'0', members}
     end
-    local last = exact(tonumber(redis.call('ZRANGEBYSCORE', list, from, '+inf', 'WITHSCORES', 'LIMIT', PAGE - 1, 1)[2]))
+    local edge = redis.call('ZRANGEBYSCORE', list, from, '+inf', 'WITHSCORES', 'LIMIT', PAGE - 1, 2)
+    local last = exact(tonumber(edge[2]))
+    if edge[4] ~= edge[2] then
+        return {last, members}
+    end
     return {last, redis.call('ZRANGEBYSCORE', list, from, last)}
 end
 
