@@ -45,7 +45,7 @@ unit_tests = [
     ['gateway', ['gateway_servers'], [], [gateway_dep,
         declare_dependency(link_args: '-Wl,--wrap=fl_fast_server,--wrap=fl_fast_config_of,--wrap=fl_fast_is_cluster')]],
     ['http', ['http_server'], [], [http_dep, threads]],
-    ['gateway', ['gateway_fast'], [], [gateway_pure_dep]],
+    ['gateway', ['gateway_fast', 'gateway_renewals'], [], [gateway_pure_dep]],
     ['fast', ['fast_renewals', 'fast_shards', 'fast_tier', 'fast_url'], [], [fast_dep]],
     ['fast', ['fast_sentinels'], [], [fast_dep]],
     ['fast', ['fast_replies'], [], [fast_dep, declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms')]],

@@ -79,6 +79,14 @@ struct marking {
     uint64_t empty_ms; /* when the list that it has opened had no entries; 0: it had some */
 };
 
+/* Renewals that are not sent yet (fast_renewals.c). */
+struct renewal_queue {
+    struct fl_list holds;
+    size_t len;
+    uint64_t paced_ms; /* when it was begun, or when the clock has last released some */
+    uint64_t end_ms;   /* by then, all are sent */
+};
+
 /* Deletes the keys of an ended session. */
 struct cleanup {
     size_t n_orders; /* 0: it does not run */
@@ -114,7 +122,8 @@ struct fast_session {
     size_t n_own_holds, n_renewals, n_undos, n_orders;
     uint64_t last_place, beat_ms;
     enum fl_fast_beat_kind beat_kind; /* of the last one */
-    char *error; /* the last one of Redis, since a heartbeat succeeded; owned */
+    char *error;                 /* the last one of Redis, since a heartbeat succeeded; owned */
+    struct renewal_queue unsent; /* they count in n_renewals */
     struct round round;
     uint64_t named_round; /* of the last resume, if that has named all its locks; else 0 */
     struct cleanup cleanup;
@@ -130,7 +139,7 @@ struct share {
 
 /* A key of the session, as far as this gateway knows. */
 struct hold {
-    struct fl_list in_session;
+    struct fl_list in_session, in_unsent;
     struct fast_session *session;
     enum hold_state {
         HOLD_UNCONFIRMED, /* no entry or key is proven: it is kept only for a call or a round */
@@ -360,6 +369,9 @@ void fl_fast__relist_if_untold(struct fast_session *session);
 /* No effect while its renewal runs. */
 void fl_fast__renew(struct hold *hold);
 void fl_fast__renew_known_keys(struct fast_session *session);
+/* Sends the queued renewals whose turn has come. Returns when to call it again at the latest;
+ * UINT64_MAX: none are left. */
+uint64_t fl_fast__send_renewals(struct fast_session *session);
 const char *fl_fast__text_of_loss(int code);
 
 /* --- fast_resumes.c --- */

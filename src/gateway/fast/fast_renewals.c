@@ -1,11 +1,19 @@
-/* The renewal of one key (K4). It waits for no round and no other key.
+/* The renewal of one key (K4). It waits for no round, and needs no answer for another key.
  *
- *     renew -> if the key is gone: [restore its entry] -> look the entry up
+ *     [queue] -> renew -> if the key is gone: [restore its entry] -> look the entry up
  *
  * A release removes the entries before the key. So a missing key with an entry is a loss, and one
- * without an entry was released. */
+ * without an entry was released.
+ *
+ * All sessions share a connection to each server, so a heartbeat that sent thousands of renewals
+ * would delay everybody's next request. A session therefore has only a few under way, and each
+ * answer releases the next. Since a server may be distant or silent, the clock releases them too.
+ */
 #include "base/assert.h"
 #include "gateway/fast/fast_internal.h"
+
+/* Redis needs about 0.5 ms for these. The clock releases at least as many in each millisecond. */
+#define RENEWALS_AT_ONCE 64
 
 static void send_renewal(struct hold *hold);
 
@@ -133,14 +141,77 @@ static void send_renewal(struct hold *hold)
                                                               .done = on_renewed});
 }
 
+/* --- The queue --- */
+
+/* Only if the present heartbeat can be acknowledged without this renewal. */
+static bool can_wait(const struct hold *hold)
+{
+    uint32_t patience_ms = fl_fast__patience_ms(hold->session);
+
+    return hold->state == HOLD_HELD && hold->renewed_ms > patience_ms &&
+           is_fresh(hold->session, hold->renewed_ms - patience_ms);
+}
+
+static void queue_renewal(struct hold *hold)
+{
+    struct fast_session *session = hold->session;
+    struct renewal_queue *unsent = &session->unsent;
+
+    if (unsent->len++ == 0) {
+        unsent->paced_ms = session->all->now_ms;
+        unsent->end_ms = session->all->now_ms + fl_fast__patience_ms(session) / 2;
+    }
+    fl_list_append(&unsent->holds, &hold->in_unsent);
+}
+
+static void send_first(struct renewal_queue *unsent)
+{
+    struct hold *hold = FL_CONTAINER_OF(unsent->holds.next, struct hold, in_unsent);
+
+    fl_list_remove(&hold->in_unsent);
+    unsent->len--;
+    /* If its session has ended, a renewal would undo the shortening of the key to a lock delay. */
+    if (hold->state == HOLD_RELEASED)
+        end_renewal(hold);
+    else
+        send_renewal(hold);
+}
+
+static size_t released_by_clock(const struct renewal_queue *unsent, uint64_t now_ms)
+{
+    size_t share;
+
+    if (now_ms >= unsent->end_ms)
+        return unsent->len;
+    if (now_ms <= unsent->paced_ms)
+        return 0;
+    share = unsent->len * (now_ms - unsent->paced_ms) / (unsent->end_ms - unsent->paced_ms);
+    return share > RENEWALS_AT_ONCE ? share : RENEWALS_AT_ONCE;
+}
+
+uint64_t fl_fast__send_renewals(struct fast_session *session)
+{
+    struct renewal_queue *unsent = &session->unsent;
+    uint64_t now_ms = session->all->now_ms;
+
+    for (size_t n = released_by_clock(unsent, now_ms); n != 0 && unsent->len != 0; n--)
+        send_first(unsent);
+    unsent->paced_ms = now_ms;
+    while (unsent->len != 0 && session->n_renewals - unsent->len < RENEWALS_AT_ONCE)
+        send_first(unsent);
+    return unsent->len != 0 ? now_ms + 1 : UINT64_MAX;
+}
+
 void fl_fast__renew(struct hold *hold)
 {
     FL_ASSERT(hold->state != HOLD_RELEASED);
     if (hold->is_renewing)
         return;
     hold->is_renewing = true;
-    hold->session->n_renewals++;
-    send_renewal(hold);
+    if (++hold->session->n_renewals > RENEWALS_AT_ONCE && can_wait(hold))
+        queue_renewal(hold);
+    else
+        send_renewal(hold);
 }
 
 void fl_fast__renew_known_keys(struct fast_session *session)

@@ -148,6 +148,7 @@ static struct fast_session *get_session(struct fl_fast_sessions *all, struct fl_
     fl_list_init(&session->beats);
     fl_list_init(&session->releases);
     fl_list_init(&session->undos);
+    fl_list_init(&session->unsent.holds);
     fl_map_insert(&all->sessions, hash_of_id(all, id), session);
     return session;
 }
@@ -304,8 +305,10 @@ static void settle(struct fast_session *session)
 {
     struct fl_fast_sessions *all = session->all;
     struct fl_list *beat;
-    uint64_t at_ms = idle_at_ms(session);
+    uint64_t renewals_ms = fl_fast__send_renewals(session), at_ms = idle_at_ms(session);
 
+    if (renewals_ms < at_ms)
+        at_ms = renewals_ms;
     fl_fast__decide_beats(session);
     beat = fl_list_first(&session->beats);
     if (beat != NULL && FL_CONTAINER_OF(beat, struct fl_fast_beat, link)->until_ms < at_ms)

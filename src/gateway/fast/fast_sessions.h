@@ -10,8 +10,8 @@
  *       entry. A Release removes the token's entries, then the key. If the list's server fails, a
  *       stream continues without it, and gets a grant only if its key is fresh.
  *   K4  Each heartbeat or resume of a marked session starts a round, which renews the keys in the
- *       list. For a stream, the gateway also renews the keys that it knows, and no renewal waits
- *       for another server.
+ *       list. For a stream, the gateway also renews the keys that it knows, and no renewal needs
+ *       an answer of another server. Fresh keys are renewed a few at a time.
  *   K5  Before its acknowledgement, a stream gets `lost` for each lock whose key is not fresh. A
  *       unary heartbeat succeeds only if a reading of the whole list, and each listed key, is
  *       fresh.
