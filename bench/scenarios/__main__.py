@@ -9,8 +9,8 @@ import sys
 from rig import stolen_seconds
 
 from . import BRIEF_S, SCENARIOS, TTL_MS
-from . import (builds, deployment, latency, overload, redis_size, region, scale, small_nodes, split,  # noqa: F401
-               stalls, state, storm, teams)
+from . import (builds, deployment, latency, overload, redis_size, region, renewals, scale, small_nodes,  # noqa: F401
+               split, stalls, state, storm, strict_rates, teams)
 from .command import prepare_process, within
 from .library import NO_RELEASE
 

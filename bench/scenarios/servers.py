@@ -53,6 +53,7 @@ class Nodes(rig.Bed):  # type: ignore[misc]
         self.programs = dict.fromkeys(self.nodes, program)
         self.conditions = conditions
         self.entries: dict[int, list[str]] = {}  # by node, the command that enters its machine
+        self.client_settings: dict[str, str] = {}  # in the environment of the tool
         self.options += ["--rules", f"{self.certs.dir}/rules"] if has_rules and self.certs else []
         self.helpers = ExitStack()  # processes that end before the nodes
         self.distant_ports = conditions.distant(self.peer_ports, self.helpers) if conditions.round_trip_us else {}
@@ -64,6 +65,9 @@ class Nodes(rig.Bed):  # type: ignore[misc]
     def make_cert(self, name: str) -> None:
         if not Path(self.certs.path(name, ".crt")).exists():  # clusters share their certificates
             super().make_cert(name)
+
+    def environment(self, ids: Sequence[int] | None = None) -> dict[str, str]:
+        return {**super().environment(ids), **self.client_settings}
 
     def cluster_options(self) -> list[str]:
         ports = self.peer_ports | self.distant_ports

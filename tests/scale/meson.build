@@ -44,8 +44,12 @@ test('bench_region', python, args: files('region_load.py'),
     depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],
     suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 300)
 
+test('bench_targets', python, args: files('operator_targets.py'), env: rig_environment,
+    depends: [fencelock_tool, fencelockd], suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 300)
+
 test('bench_scenarios', bench_run,
-    args: ['--brief', '--against=none', 'bench', 'waiters', 'large-state', 'views', 'tls', 'teams'],
+    args: ['--brief', '--against=none', 'bench', 'waiters', 'large-state', 'views', 'tls', 'teams', 'renewals',
+        'strict-rates'],
     env: rig_environment, depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],
     suite: ['cluster', 'long'], timeout: 600)
 
