@@ -23,9 +23,9 @@
 #define SPARE_ZERO_BYTES (UINT64_C(64) * 1024)
 #define TRASH_STEP_BYTES (UINT64_C(8) << 20)
 /* Nodes take turns at those steps, by their ID modulo this number. A turn lasts while the log grows
- * by this part of a segment: an eighth of a step, with the default size. */
-#define SPARE_TURNS     8
-#define SPARE_TURN_PART 128
+ * by that part of a step, but all turns together take at most this part of a small segment. */
+#define SPARE_TURNS      8
+#define SPARE_TURNS_PART 16
 /* Segments are read in pieces of this size. */
 #define PIECE_SIZE 65536u
 
@@ -496,7 +496,8 @@ int fl_log__reset(struct fl_log *log, uint64_t next_index)
 static uint64_t spare_goal(struct fl_log *log)
 {
     uint64_t turn = log->files->identity.node_id % SPARE_TURNS;
-    uint64_t lag = last_segment(log)->size / SPARE_TURN_PART * turn;
+    uint64_t part = last_segment(log)->size / SPARE_TURNS_PART;
+    uint64_t lag = (part < SPARE_STEP_BYTES ? part : SPARE_STEP_BYTES) / SPARE_TURNS * turn;
 
     return log->tail > lag ? log->tail - lag : 0;
 }

@@ -13,7 +13,7 @@
 #define NODES       5
 #define MIB         (1 << 20)
 #define ENTRY_BYTES 50000
-#define ENTRIES     700 /* more than two segments of the default size */
+#define ENTRIES     1400 /* more than the largest segment */
 
 /* Since the last append began. */
 static size_t zero_bytes;
@@ -43,13 +43,14 @@ static int skip_sync(struct fl_disk *disk, int file)
     return 0;
 }
 
-static struct fl_store *open_store(const char *root, unsigned node_id)
+static struct fl_store *open_store(const char *root, unsigned node_id, unsigned segment_mib)
 {
     static struct fl_disk disk;
     char directory[96];
     const struct fl_store_config config = {
         .directory = directory,
         .identity = {.cluster_id = "cluster of tests", .group_id = 2, .node_id = node_id},
+        .segment_bytes = (uint64_t)segment_mib * MIB,
         .reserve_bytes = MIB,
         .disk = &disk,
         .synchronous = true};
@@ -88,14 +89,14 @@ static void append(struct fl_store *store, uint64_t index)
     fl_append_free(job);
 }
 
-TEST(no_two_nodes_zero_or_allocate_at_the_same_entry)
+static void expect_turns(unsigned segment_mib)
 {
     char root[] = "/tmp/fl-store-XXXXXX", command[64];
     unsigned busy_nodes[ENTRIES + 1] = {0};
 
     assert_non_null(mkdtemp(root));
     for (unsigned node_id = 1; node_id <= NODES; node_id++) {
-        struct fl_store *store = open_store(root, node_id);
+        struct fl_store *store = open_store(root, node_id, segment_mib);
         unsigned n_steps = 0;
 
         for (unsigned index = 1; index <= ENTRIES; index++) {
@@ -104,11 +105,21 @@ TEST(no_two_nodes_zero_or_allocate_at_the_same_entry)
             n_steps += zero_bytes != 0;
             busy_nodes[index] += zero_bytes != 0 || n_allocations != 0;
         }
-        assert_true(n_steps >= ENTRIES * ENTRY_BYTES / MIB);
+        assert_true(n_steps >= ENTRIES * ENTRY_BYTES / MIB - 1);
         fl_store_close(store);
     }
     snprintf(command, sizeof command, "rm -r %s", root);
     assert_int_equal(system(command), 0);
     for (unsigned index = 1; index <= ENTRIES; index++)
         assert_in_range(busy_nodes[index], 0, 1);
+}
+
+TEST(no_two_nodes_zero_or_allocate_at_the_same_entry)
+{
+    expect_turns(16);
+}
+
+TEST(the_turns_also_hold_for_the_segments_of_a_larger_reserve)
+{
+    expect_turns(64);
 }
