@@ -301,6 +301,7 @@ struct fl_tier_pace {
     uint64_t next_us;     /* the earliest time of the next burst */
     /* How many grants and renewals would still have waited at that time, had they kept the pace. */
     uint64_t backlog, backlog_ms;
+    uint64_t backlog_since_ms;           /* when the backlog was last empty */
     struct fl_tier_bunch largest, later; /* `later` stands for all that follow the largest */
 };
 

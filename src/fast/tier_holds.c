@@ -112,7 +112,7 @@ void fl_tier__send_command(struct fl_tier *tier, struct fl_fast_hold *hold, uint
 
     if (hold->place == FL_FAST_IDLE) {
         hold->retry_ms = UINT64_MAX;
-        fl_tier__unlist_renewal(hold);
+        fl_tier__unlist_renewal(tier, hold);
         move_to(&shard->unsent, hold, FL_FAST_UNSENT);
         if (shard->conns[FL_FAST_CONN_COMMANDS].state == FL_TIER_CONN_UP) {
             fl_tier__send_now(tier, hold, now_ms);
@@ -163,7 +163,7 @@ void fl_tier__detach(struct fl_tier *tier, struct fl_fast_hold *hold)
     hold->state = FL_FAST_OVER;
     fl_heap_remove(&tier->due, &hold->due);
     fl_list_remove(&hold->place_link);
-    fl_tier__unlist_renewal(hold);
+    fl_tier__unlist_renewal(tier, hold);
 }
 
 void fl_tier__finish(struct fl_tier *tier, struct fl_fast_hold *hold)

@@ -121,7 +121,7 @@ void fl_tier__refuse_for_fault(struct fl_tier *tier, struct fl_fast_hold *hold, 
 /* For an idle hold whose grant or renewal has succeeded. */
 void fl_tier__schedule_renewal(struct fl_tier *tier, struct fl_fast_hold *hold);
 /* For a hold that stops being idle, or ends. */
-void fl_tier__unlist_renewal(struct fl_fast_hold *hold);
+void fl_tier__unlist_renewal(struct fl_tier *tier, struct fl_fast_hold *hold);
 /* Renews the hold, and others with it (X3). */
 void fl_tier__renew(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms);
 /* When locks must be renewed before their timers; UINT64_MAX: no need. */

@@ -77,8 +77,9 @@ static void add_to_backlog(struct fl_tier *tier, const struct fl_fast_hold *hold
         pace->backlog -= min_u64(pace->backlog, served);
         pace->backlog_ms = hold->sent_ms;
     }
-    pace->backlog = min_u64(pace->backlog + 1, tier->due.len); /* the others were released */
-    if (pace->backlog > RENEWALS_AT_ONCE)
+    if (pace->backlog == 0)
+        pace->backlog_since_ms = hold->sent_ms;
+    if (++pace->backlog > RENEWALS_AT_ONCE)
         note_bunch(tier, (struct fl_tier_bunch){.excess = pace->backlog - RENEWALS_AT_ONCE,
                                                 .sent_ms = pace->backlog_ms});
 }
@@ -173,8 +174,14 @@ void fl_tier__schedule_renewal(struct fl_tier *tier, struct fl_fast_hold *hold)
     fl_tier__schedule_command(tier, hold, hold->sent_ms + renewal_interval_ms(hold));
 }
 
-void fl_tier__unlist_renewal(struct fl_fast_hold *hold)
+void fl_tier__unlist_renewal(struct fl_tier *tier, struct fl_fast_hold *hold)
 {
+    struct fl_tier_pace *pace = &tier->pace;
+
+    /* Most locks are released at once. They need no renewal, so they belong to no bunch. */
+    if (!fl_list_is_empty(&hold->pace_link) && pace->backlog != 0 &&
+        hold->sent_ms >= pace->backlog_since_ms)
+        pace->backlog--;
     fl_list_remove(&hold->renewal_link);
     fl_list_remove(&hold->pace_link);
 }

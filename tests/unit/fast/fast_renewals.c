@@ -280,3 +280,17 @@ TEST(the_few_locks_that_are_left_of_a_bunch_keep_their_timers)
     assert_int_equal(pass(INTERVAL_MS - 2).renewals, 0);
     assert_int_equal(pass(1).renewals, 10);
 }
+
+TEST(short_lived_locks_do_not_make_the_held_ones_renew_more_often)
+{
+    unsigned held = 13000, per_ms = 4, renewals = 0;
+
+    acquire(held, held);
+    for (unsigned ms = 0; ms < 9 * INTERVAL_MS; ms++) {
+        acquire(per_ms, per_ms);
+        renewals += client.tally.renewals;
+        for (unsigned i = client.n_locks - per_ms; i < client.n_locks; i++)
+            fl_tier_release(&client.tier, &client.locks[i].hold, client.now_ms);
+    }
+    assert_in_range(renewals, 9 * held, 10 * held);
+}
