@@ -1,6 +1,6 @@
 #include "node/outages.h"
 
-/* After an outage, a follower needs a moment to learn what was granted before it. */
+/* After an outage, a follower needs a moment to learn which sessions were opened before it. */
 #define CATCH_UP_MS 2000
 
 /* A leader may notice only this late that it has lost its majority. */
@@ -14,16 +14,16 @@ static bool is_outage(const struct fl_outages *outages, const struct fl_outage *
     return gap->from_ms == 0 || gap->until_ms > gap->from_ms + outages->election_timeout_ms;
 }
 
-void fl_outages_note_leader(struct fl_outages *outages, uint64_t seen_ms, fl_token token,
+void fl_outages_note_leader(struct fl_outages *outages, uint64_t seen_ms, uint64_t log_ms,
                             bool is_leader)
 {
     struct fl_outage *last = &outages->ring[(outages->n + FL_OUTAGES_MAX - 1) % FL_OUTAGES_MAX];
-    struct fl_outage gap = {outages->leader_seen_ms, seen_ms, token};
+    struct fl_outage gap = {outages->leader_seen_ms, seen_ms, log_ms};
 
     if (seen_ms <= outages->leader_seen_ms)
         return;
     if (!is_leader && seen_ms < last->until_ms + CATCH_UP_MS)
-        last->token = token;
+        last->log_ms = log_ms;
     if (is_outage(outages, &gap))
         outages->ring[outages->n++ % FL_OUTAGES_MAX] = gap;
     outages->leader_seen_ms = seen_ms;
@@ -48,7 +48,8 @@ static uint64_t add_outage(struct fl_loss_line *loss, const struct fl_outage *ou
     return ms;
 }
 
-void fl_outages_judge(const struct fl_outages *outages, uint64_t now_ms, struct fl_loss_line *loss)
+void fl_outages_judge(const struct fl_outages *outages, uint64_t now_ms, uint64_t opened_ms,
+                      struct fl_loss_line *loss)
 {
     struct fl_outage present = {.from_ms = outages->leader_seen_ms, .until_ms = now_ms};
     uint64_t doubt_ms = unnoticed_ms(outages), n = 0;
@@ -58,7 +59,7 @@ void fl_outages_judge(const struct fl_outages *outages, uint64_t now_ms, struct 
     for (; n < outages->n && n < FL_OUTAGES_MAX; n++) {
         const struct fl_outage *outage = &outages->ring[(outages->n - 1 - n) % FL_OUTAGES_MAX];
 
-        if (loss->token > outage->token || outage->until_ms + 2 * loss->ttl_ms < now_ms)
+        if (opened_ms > outage->log_ms || outage->until_ms + 2 * loss->ttl_ms < now_ms)
             break;
         doubt_ms += add_outage(loss, outage);
     }

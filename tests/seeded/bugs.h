@@ -179,6 +179,7 @@
     X(NODE_ACK_WITHOUT_CONFIRM, "a heartbeat is acknowledged unconfirmed (N1)")                    \
     X(NODE_CONFIRM_BEGUN_BEFORE_RECEIPT, "a round that runs already counts (N1)")                  \
     X(LOSS_BLAMES_CLIENT, "an expiry after an outage is blamed on the client (V13)")               \
+    X(LOSS_JUDGED_BY_GRANT, "an outage does not count for a later grant to a waiter (V13)")        \
     X(NODE_NO_GRACE, "a new leader expires at once (N2)")                                          \
     X(NODE_GRACE_HALVED, "a new leader gives half a TTL (N2)")                                     \
     X(NODE_NOTE_IGNORED, "a new leader gives a full TTL to the silent (N2, C08)")                  \

@@ -4,6 +4,10 @@
 
 enum outage { FREEZE, CRASH, PARTITION, HUNG_DISKS, HUNG_ELECTION, OUTAGES };
 
+/* The second workers of the first applications wait, longer than all outages together. */
+#define WAITER  1
+#define WAIT_MS 600000
+
 static unsigned n_silent; /* records of all nodes */
 
 struct fl_str __real_fl_loss_book_write(struct fl_loss_book *, uint64_t, struct fl_loss_line *);
@@ -55,6 +59,34 @@ static void strike_majority(struct region *g, uint64_t us)
     region_heal(g);
 }
 
+/* A lease outlasts an outage, so its lock goes to a session that was given up meanwhile. */
+static void queue_behind_leases(struct region *g)
+{
+    unsigned first_name = APP_NAMES - g->options.lessees;
+
+    for (unsigned i = 0; i < g->options.lessees; i++) {
+        struct app *lessee = &g->lessees[i];
+
+        if (lessee->workers[0].state == WORKER_IDLE)
+            app_ask_for_lease(lessee, first_name + i, 0, false);
+        else if (app_holds(lessee, 0))
+            app_extend_lease(lessee);
+    }
+    region_run(g, S);
+    for (unsigned i = 0; i < g->options.lessees; i++)
+        app_ask(&g->apps[i], WAITER, first_name + i, FL_EXCLUSIVE, WAIT_MS);
+    region_run(g, S);
+}
+
+static void release_leases(struct region *g, uint64_t within_us)
+{
+    for (unsigned i = 0; i < g->options.lessees; i++) {
+        region_run(g, timeline_between(g->time, 0, within_us / g->options.lessees));
+        if (app_holds(&g->lessees[i], 0))
+            app_give_back(&g->lessees[i], 0);
+    }
+}
+
 static void check_dead_client(struct region *g, uint64_t ttl_us)
 {
     struct app *app = &g->apps[0];
@@ -77,12 +109,14 @@ void blame_play(struct region *g)
 
     region_run(g, ttl_us); /* the sessions of earlier processes expire */
     n_silent = 0;
+    queue_behind_leases(g);
     for (uint64_t i = 0; i < n; i++) {
         uint64_t us_max = timeline_one_in(g->time, 3) ? ttl_us / 2 : 3 * ttl_us;
 
         strike_majority(g, timeline_between(g->time, S, us_max));
         region_run(g, timeline_between(g->time, 0, 2 * S));
     }
+    release_leases(g, ttl_us);
     region_run(g, 2 * ttl_us);
     if (n_silent != 0)
         timeline_fail(g->time, "V13: a healthy, connected client is called silent");

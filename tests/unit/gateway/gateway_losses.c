@@ -11,22 +11,22 @@
 
 /* --- Causes --- */
 
-static void lead(struct fl_outages *outages, uint64_t from_ms, uint64_t until_ms, fl_token token)
+static void lead(struct fl_outages *outages, uint64_t from_ms, uint64_t until_ms, uint64_t log_ms)
 {
     for (uint64_t ms = from_ms; ms <= until_ms; ms += 100)
-        fl_outages_note_leader(outages, ms, token, true);
+        fl_outages_note_leader(outages, ms, log_ms, true);
 }
 
-static struct fl_loss_line expiry(const struct fl_outages *outages, uint64_t now_ms, fl_token token,
-                                  uint64_t ttl_ms)
+static struct fl_loss_line expiry(const struct fl_outages *outages, uint64_t now_ms,
+                                  uint64_t opened_ms, uint64_t ttl_ms)
 {
-    struct fl_loss_line loss = {.token = token, .ttl_ms = ttl_ms};
+    struct fl_loss_line loss = {.ttl_ms = ttl_ms};
 
-    fl_outages_judge(outages, now_ms, &loss);
+    fl_outages_judge(outages, now_ms, opened_ms, &loss);
     return loss;
 }
 
-TEST(an_outage_excuses_earlier_grants_for_two_ttls)
+TEST(an_outage_excuses_earlier_sessions_for_two_ttls)
 {
     struct fl_outages outages = {.election_timeout_ms = 500};
 
