@@ -8,7 +8,7 @@
 #include "base/process.h"
 
 /* PIPE_BUF of Linux: a pipe never mixes a write of this size with those of other processes. */
-#define BATCH_BYTES 4096
+#define PIPE_BATCH_BYTES 4096
 /* Long for a reader on a busy host, and short for a supervisor that waits for our exit. */
 #define FLUSH_STALL_US 2000000
 #define FLUSH_POLL_US  1000
@@ -40,13 +40,14 @@ static void count_dropped(struct fl_line_queue *queue, struct fl_str lines, size
 static size_t batch_len(const struct fl_line_queue *queue)
 {
     size_t end = queue->n_unreported != 0 && queue->gap_at != 0 ? queue->gap_at : queue->len;
-    size_t len = 0;
+    size_t max = queue->sink->batch_bytes != 0 ? queue->sink->batch_bytes : PIPE_BATCH_BYTES;
+    const char *first_end;
 
-    for (size_t i = 0; i < end && (i < BATCH_BYTES || len == 0); i++) {
-        if (queue->text[i] == '\n')
-            len = i + 1;
-    }
-    return len != 0 ? len : end;
+    for (size_t len = end < max ? end : max; len != 0; len--)
+        if (queue->text[len - 1] == '\n')
+            return len;
+    first_end = memchr(queue->text, '\n', end);
+    return first_end != NULL ? (size_t)(first_end - queue->text) + 1 : end;
 }
 
 /* A line must not continue the fragment that a full disk has left. */

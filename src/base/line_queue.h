@@ -31,6 +31,8 @@ struct fl_line_sink {
     /* Changes while a slow reader works: a full pipe accepts no write until a whole page is free.
      * May be NULL. */
     size_t (*backlog)(void);
+    /* The most that one write takes, unless a single line is longer. 0: what suits a pipe. */
+    size_t batch_bytes;
 };
 
 struct fl_line_queue {

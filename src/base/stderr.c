@@ -32,7 +32,10 @@ static size_t backlog(void)
     return fl_system_pipe_backlog(STDERR_FILENO);
 }
 
-static struct fl_line_sink sink = {write_lines, describe_plain_gap, is_writable, backlog};
+static struct fl_line_sink sink = {.write = write_lines,
+                                   .describe_gap = describe_plain_gap,
+                                   .is_ready = is_writable,
+                                   .backlog = backlog};
 static struct fl_line_queue queue;
 
 static void reset_queue(void)

@@ -20,6 +20,9 @@
 
 /* Of each file. When the newer one is full, it replaces the older one. */
 #define FILE_BYTES_MAX (FL_LOSS_BOOK_BYTES_MAX / 2)
+/* Each write opens the file anew, because people may delete it. A file is replaced when the next
+ * write does not fit, so larger writes would waste its room. */
+#define BATCH_BYTES (FILE_BYTES_MAX / 16)
 /* On a full disk the store frees this reserve for releases and expiries. We must not use it up. */
 #define FREE_BYTES_MIN (UINT64_C(64) << 20)
 /* How long a start or a stop waits for a file that hangs. */
@@ -140,7 +143,8 @@ static bool read_in_time(struct reading *reading)
 
 void fl_loss_files_attach(const char *directory, struct fl_node *node)
 {
-    static const struct fl_line_sink sink = {.write = append_lines, .describe_gap = describe_gap};
+    static const struct fl_line_sink sink = {
+        .write = append_lines, .describe_gap = describe_gap, .batch_bytes = BATCH_BYTES};
     struct reading *reading = fl_xcalloc(1, sizeof *reading);
     bool is_read;
 

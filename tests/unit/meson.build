@@ -12,7 +12,7 @@ unit_args = [
 # Programs of one noun each: the folder, which is named after the layer in src/; names; sources beside FOLDER/NAME.c;
 # dependencies.
 unit_tests = [
-    ['base', ['base_assert', 'base_buf', 'base_containers', 'base_histogram', 'base_process', 'base_str', 'base_value'], [], [base_dep]],
+    ['base', ['base_assert', 'base_buf', 'base_containers', 'base_histogram', 'base_line_queue', 'base_process', 'base_str', 'base_value'], [], [base_dep]],
     ['base', ['base_stderr'], [], [base_dep, declare_dependency(link_args: '-Wl,--wrap=pthread_create')]],
     ['core', ['core_format', 'core_handle_set', 'core_machine', 'core_order', 'core_placement', 'core_types'], [], [core_dep]],
     ['placement', ['placement'], [], [placement_dep]],
