@@ -21,6 +21,7 @@ void fl_effect_fill(const struct fl_machine *m, fl_handle handle, struct fl_effe
     effect->client = fl_session_client(session);
     effect->owner = fl_session_owner(session);
     effect->ttl_ms = session->ttl_ms;
+    effect->session_holds = session->n_holds;
     effect->opened_ms = session->opened_ms;
     effect->request_id = claim->request_id;
     effect->name = fl_lock_name(m, lock);

@@ -24,9 +24,21 @@ struct fl_loss_list *fl_loss_list_new(struct fl_arena *arena, uint64_t instance,
         .identity = fl_str_from(fl_arena_text(arena, identity)),
         .since_unix_ms = request->since_unix_ms,
         .page_size = request->page_size != 0 ? request->page_size : FL_PAGE_DEFAULT,
+        .expiring_unix_ms = UINT64_MAX,
         .response = FENCELOCK__V1__LIST_LOSSES_RESPONSE__INIT,
     };
     return list;
+}
+
+/* One node that saw a leader throughout shows that no outage is about to end sessions. */
+static void add_remark(struct fl_loss_list *list, const struct fl_loss_line *line)
+{
+    if (line->kind == FL_LOSS_LINE_EXPIRING && line->at_unix_ms < list->expiring_unix_ms)
+        list->expiring_unix_ms = line->at_unix_ms;
+    if (line->kind == FL_LOSS_LINE_OMITTED && line->place.index > list->omitted_index) {
+        list->omitted_index = line->place.index;
+        list->omitted_unix_ms = line->at_unix_ms;
+    }
 }
 
 void fl_loss_list_add(struct fl_loss_list *list, struct fl_str lines)
@@ -45,6 +57,8 @@ void fl_loss_list_add(struct fl_loss_list *list, struct fl_str lines)
             span = fl_arena_alloc(list->arena, sizeof *span);
             *span = (struct fl_loss_span){line.place.index, line.place.index, line.at_unix_ms};
             APPEND(list, spans, n_spans, span);
+        } else if (line.kind != FL_LOSS_LINE_END) {
+            add_remark(list, &line);
         } else if (span != NULL) {
             span->until = line.place.index;
         }
@@ -61,6 +75,15 @@ void fl_loss_list_add_missing(struct fl_loss_list *list, uint64_t node_id, const
     APPEND(list, response.missing_nodes, response.n_missing_nodes, node);
 }
 
+void fl_loss_list_add_clusters(struct fl_loss_list *list, const struct fl_placement *table)
+{
+    for (unsigned i = 0; table != NULL && i < table->n_clusters; i++)
+        if (table->clusters[i].instance != list->instance)
+            APPEND(list, response.other_homes, response.n_other_homes,
+                   fl_arena_text(list->arena, table->clusters[i].name));
+    list->response.names_all_clusters = true;
+}
+
 static int latest_end_first(const void *left, const void *right)
 {
     const struct fl_loss_span *const *a = left, *const *b = right;
@@ -69,7 +92,7 @@ static int latest_end_first(const void *left, const void *right)
 }
 
 /* Follows the spans back from the present, until none of them has the next entry. */
-static uint64_t complete_since_unix_ms(struct fl_loss_list *list)
+static void find_gaps(struct fl_loss_list *list)
 {
     uint64_t index = FL_LOSS_PRESENT, since_ms = 0;
 
@@ -83,7 +106,11 @@ static uint64_t complete_since_unix_ms(struct fl_loss_list *list)
         if (since_ms == 0 || span->since_unix_ms < since_ms)
             since_ms = span->since_unix_ms;
     }
-    return since_ms;
+    list->response.complete_since_unix_ms = since_ms;
+    list->response.is_complete_from_start = index == 0;
+    /* A node of release 0.10.0 omits nothing, and may fill that gap. */
+    if (list->omitted_index <= index && list->omitted_unix_ms >= list->since_unix_ms)
+        list->response.omitted_unix_ms = list->omitted_unix_ms;
 }
 
 static void count_cause(struct fl_loss_list *list, char *cause)
@@ -144,7 +171,9 @@ void fl_loss_list_finish(struct fl_loss_list *list, const struct fl_rules *rules
     const struct fl_loss_line **records = list->records;
     size_t from = 0, to = 0;
 
-    list->response.complete_since_unix_ms = complete_since_unix_ms(list);
+    find_gaps(list);
+    if (list->expiring_unix_ms != UINT64_MAX)
+        list->response.may_expire_until_unix_ms = list->expiring_unix_ms;
     if (list->n_records != 0)
         qsort(records, list->n_records, sizeof *records, newest_first);
     for (size_t n = 0; n <= list->page_size && from < list->n_records; n++, from = to) {

@@ -29,13 +29,28 @@ void fl_loss_book_deinit(struct fl_loss_book *book)
     fl_buf_deinit(&book->line);
 }
 
+/* NULL: the book is empty. */
+static const struct fl_booked_loss *newest_loss(const struct fl_loss_book *book)
+{
+    return fl_list_is_empty(&book->losses)
+               ? NULL
+               : FL_CONTAINER_OF(book->losses.prev, struct fl_booked_loss, in_book);
+}
+
 /* A repeated line would count as a second witness, and pages rely on the order. */
 static bool is_newest(const struct fl_loss_book *book, struct fl_loss_place place)
 {
-    return fl_list_is_empty(&book->losses) ||
-           fl_loss_place_compare(
-               FL_CONTAINER_OF(book->losses.prev, struct fl_booked_loss, in_book)->place, place) <
-               0;
+    const struct fl_booked_loss *newest = newest_loss(book);
+
+    return newest == NULL || fl_loss_place_compare(newest->place, place) < 0;
+}
+
+static bool begins_omission(const struct fl_loss_book *book, const struct fl_loss_line *line)
+{
+    const struct fl_booked_loss *newest = newest_loss(book);
+
+    return line->kind == FL_LOSS_LINE_BEGIN && newest != NULL &&
+           line->place.index == newest->place.index && line->at_unix_ms == newest->at_unix_ms;
 }
 
 static void keep_loss(struct fl_loss_book *book, const struct fl_loss_line *line)
@@ -81,6 +96,9 @@ static void add_line(struct fl_loss_book *book, uint64_t instance, struct fl_los
         if (!is_newest(book, line->place))
             return;
         keep_loss(book, line);
+    } else if (begins_omission(book, line)) {
+        book->omitted_index = line->place.index;
+        book->omitted_unix_ms = line->at_unix_ms;
     }
     follow_spans(book, line);
     book->checksum = line->checksum;
@@ -91,7 +109,8 @@ void fl_loss_book_load(struct fl_loss_book *book, uint64_t instance, struct fl_s
     struct fl_loss_line line;
 
     while (fl_loss_line_next(&text, instance, &line))
-        add_line(book, instance, &line);
+        if (line.kind <= FL_LOSS_LINE_END)
+            add_line(book, instance, &line);
 }
 
 struct fl_str fl_loss_book_write(struct fl_loss_book *book, uint64_t instance,
@@ -122,4 +141,9 @@ void fl_loss_book_put_spans(const struct fl_loss_book *book, uint64_t instance, 
         fl_loss_line_put(out, instance, &begin);
         fl_loss_line_put(out, instance, &end);
     }
+    if (book->omitted_index != 0)
+        fl_loss_line_put(out, instance,
+                         &(struct fl_loss_line){FL_LOSS_LINE_OMITTED,
+                                                .place.index = book->omitted_index,
+                                                .at_unix_ms = book->omitted_unix_ms});
 }

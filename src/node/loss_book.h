@@ -4,7 +4,10 @@
  * of log entries: a BEGIN line opens one, and each line that directly follows extends it. If node 1
  * stops at entry 70 and returns at 90, and node 2 stops at 100, their spans overlap, and a gateway
  * knows without any clock that the list has no gap. A crash leaves no END line, so the span ends
- * before the last loss that reached the file. */
+ * before the last loss that reached the file.
+ *
+ * A node that omits losses also writes BEGIN lines, so that no span covers their entries. The first
+ * of them repeats the entry and the time of the loss before it, unlike the BEGIN of a restart. */
 #ifndef FL_NODE_LOSS_BOOK_H
 #define FL_NODE_LOSS_BOOK_H
 
@@ -33,6 +36,7 @@ struct fl_loss_book {
     struct fl_list losses; /* oldest first */
     size_t bytes;
     uint64_t dropped_index, dropped_unix_ms; /* of the last loss that was dropped */
+    uint64_t omitted_index, omitted_unix_ms; /* of the last omission's start; 0: none */
     struct fl_loss_span spans[FL_LOSS_SPANS_MAX];
     size_t n_spans;
     uint32_t checksum; /* of the last line */
@@ -46,7 +50,8 @@ void fl_loss_book_load(struct fl_loss_book *book, uint64_t instance, struct fl_s
 /* Adds a new line. Returns its text, which is borrowed until the next call. */
 struct fl_str fl_loss_book_write(struct fl_loss_book *book, uint64_t instance,
                                  struct fl_loss_line *line);
-/* Appends a BEGIN and an END line for each span. The last span reaches at least `open_until`. */
+/* Appends a BEGIN and an END line for each span, and an OMITTED line if there was an omission. The
+ * last span reaches at least `open_until`. */
 void fl_loss_book_put_spans(const struct fl_loss_book *book, uint64_t instance, uint64_t open_until,
                             struct fl_buf *out);
 

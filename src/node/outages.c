@@ -66,3 +66,22 @@ void fl_outages_judge(const struct fl_outages *outages, uint64_t now_ms, uint64_
     loss->cause =
         n < FL_OUTAGES_MAX && doubt_ms < loss->ttl_ms / 2 ? FL_LOSS_SILENT : FL_LOSS_UNKNOWN;
 }
+
+bool fl_outages_may_have_cost(const struct fl_outages *outages, uint64_t now_ms, uint64_t opened_ms,
+                              uint32_t ttl_ms)
+{
+    struct fl_loss_line loss = {.ttl_ms = ttl_ms};
+
+    fl_outages_judge(outages, now_ms, opened_ms, &loss);
+    return loss.cause != FL_LOSS_SILENT && (loss.outage_ms != 0 || loss.is_after_restart);
+}
+
+uint64_t fl_outages_last_expiry_ms(const struct fl_outages *outages, uint64_t now_ms,
+                                   uint32_t ttl_ms)
+{
+    struct fl_outage present = {.from_ms = outages->leader_seen_ms, .until_ms = now_ms};
+    const struct fl_outage *last =
+        is_outage(outages, &present) ? &present : &outages->ring[(outages->n - 1) % FL_OUTAGES_MAX];
+
+    return last->until_ms + unnoticed_ms(outages) + ttl_ms;
+}

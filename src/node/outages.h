@@ -33,5 +33,11 @@ bool fl_outages_has_leader(const struct fl_outages *outages, uint64_t now_ms);
  * outage, and its cause to SILENT or UNKNOWN. */
 void fl_outages_judge(const struct fl_outages *outages, uint64_t now_ms, uint64_t opened_ms,
                       struct fl_loss_line *loss);
+/* Whether an outage may have cost this session its lease. */
+bool fl_outages_may_have_cost(const struct fl_outages *outages, uint64_t now_ms, uint64_t opened_ms,
+                              uint32_t ttl_ms);
+/* The time by which a session has expired, if its client gave it up during the last outage. */
+uint64_t fl_outages_last_expiry_ms(const struct fl_outages *outages, uint64_t now_ms,
+                                   uint32_t ttl_ms);
 
 #endif

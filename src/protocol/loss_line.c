@@ -6,7 +6,7 @@
 
 const char *const fl_loss_cause_names[FL_LOSS_CAUSES] = {
     "unknown", "outage", "silent", "gave_up", "no_progress", "force_release", "session_end"};
-static const char *const kind_names[] = {"begin", "lost", "end"};
+static const char *const kind_names[] = {"begin", "lost", "end", "omitted", "expiring"};
 
 static uint32_t checksum_of(uint64_t instance, const void *fields, size_t len)
 {

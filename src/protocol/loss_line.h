@@ -26,10 +26,17 @@ struct fl_loss_place {
 /* The highest number in a line. As the index of an END, it means that the node is up to date. */
 #define FL_LOSS_PRESENT ((uint64_t)INT64_MAX)
 
+/* A session that ends gets lines for only so many of its locks. More would push the losses of all
+ * other clients out of the book. The manual and the CLI name this number. */
+#define FL_LOSS_SESSION_LINES_MAX 2000
+
 enum fl_loss_line_kind {
     FL_LOSS_LINE_BEGIN, /* the node records all losses after the entry `place.index` */
     FL_LOSS_LINE_LOST,
     FL_LOSS_LINE_END, /* it has done so up to and including the entry `place.index` */
+    /* Remarks in an answer, never in a file. A gateway of release 0.10.0 skips them. */
+    FL_LOSS_LINE_OMITTED,  /* the last entry and time at which a session reached its limit */
+    FL_LOSS_LINE_EXPIRING, /* until this time, sessions may expire because of an outage; 0: none */
 };
 
 struct fl_loss_line {

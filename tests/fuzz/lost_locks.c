@@ -80,5 +80,8 @@ void fuzz_seeds(void)
         "lost\t2000\t5\t1\ta/1\t3\tweb\tshop\tunknown\t\t\t5000\t8000\t8000\t3\t0\t1\t0\t\n"
         "lost\t3000\t6\t0\ta/2\t4\t\t\tforce_release\tann\tstuck\t0\t0\t0\t3\t0\t0\t0\t\n"
         "2 lines were dropped\n"
-        "end\t4000\t9\t0\t\n");
+        "begin\t3000\t6\t0\t\n"
+        "end\t4000\t9\t0\t\n"
+        "omitted\t3000\t6\t0\t\n"
+        "expiring\t9000\t0\t0\t\n");
 }

@@ -37,6 +37,10 @@ static void *losses_from(void *message)
     listing->missing_nodes = (struct fl_missing_node *)(listing->items + listing->n_items);
     listing->n_missing_nodes = response->n_missing_nodes;
     listing->other_homes = (struct fl_other_homes){response->other_homes, response->n_other_homes};
+    listing->omitted_unix_ms = response->omitted_unix_ms;
+    listing->may_expire_until_unix_ms = response->may_expire_until_unix_ms;
+    listing->is_complete_from_start = response->is_complete_from_start;
+    listing->names_all_clusters = response->names_all_clusters;
     for (size_t i = 0; i < response->n_losses; i++)
         listing->items[i] = loss_from(response->losses[i]);
     for (size_t i = 0; i < response->n_missing_nodes; i++) {

@@ -52,6 +52,19 @@ TEST(a_node_that_has_forgotten_outages_blames_no_client)
     assert_int_equal(expiry(&outages, now_ms, 2, 3600000).cause, FL_LOSS_UNKNOWN);
 }
 
+TEST(only_a_session_that_an_outage_may_have_cost_is_expected_to_expire)
+{
+    struct fl_outages outages = {.election_timeout_ms = 500};
+
+    lead(&outages, 1000, 2000, 1);
+    lead(&outages, 9000, 9500, 2);
+    assert_true(fl_outages_may_have_cost(&outages, 9500, 2, TTL_MS));
+    assert_false(fl_outages_may_have_cost(&outages, 9500, 2, 6 * TTL_MS));
+    assert_false(fl_outages_may_have_cost(&outages, 9500, 3, 1000));
+    assert_int_equal(fl_outages_last_expiry_ms(&outages, 9500, TTL_MS), 20000);
+    assert_int_equal(fl_outages_last_expiry_ms(&outages, 15000, TTL_MS), 26000);
+}
+
 #define SAW(...) (&(struct fl_loss_line){.ttl_ms = TTL_MS, __VA_ARGS__})
 
 TEST(an_outage_needs_most_voters_as_witnesses_and_no_node_against_it)
@@ -152,6 +165,31 @@ TEST(nodes_fill_each_others_gaps)
 TEST(without_an_up_to_date_node_nothing_is_complete)
 {
     assert_int_equal(complete_since_s("b1 l2", "b1 l2 e3"), 0);
+}
+
+TEST(one_node_that_saw_no_outage_expects_no_more_expiries)
+{
+    static const uint64_t cases[][3] = {{9000, 8000, 8000}, {0, 8000, 0}, {8000, 0, 0}};
+    Fencelock__V1__ListLossesRequest request = FENCELOCK__V1__LIST_LOSSES_REQUEST__INIT;
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(cases); i++) {
+        struct fl_buf answers = FL_BUF_INIT;
+        struct fl_loss_list *list;
+        struct fl_arena arena;
+
+        fl_arena_init(&arena);
+        list = fl_loss_list_new(&arena, INSTANCE, &request, FL_STR(""));
+        for (size_t node = 0; node < 2; node++)
+            fl_loss_line_put(
+                &answers, INSTANCE,
+                &(struct fl_loss_line){FL_LOSS_LINE_EXPIRING, .at_unix_ms = cases[i][node]});
+        fl_loss_list_add(list, fl_buf_str(&answers));
+        add_node(list, "b1 +"); /* of release 0.10.0, which does not say */
+        fl_loss_list_finish(list, NULL);
+        assert_int_equal(list->response.may_expire_until_unix_ms, cases[i][2]);
+        fl_buf_deinit(&answers);
+        fl_arena_deinit(&arena);
+    }
 }
 
 /* --- Lines --- */
