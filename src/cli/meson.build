@@ -52,6 +52,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'show/frame.c',
     'show/history.c',
     'show/holds.c',
+    'show/loss_records.c',
     'show/losses.c',
     'show/ls.c',
     'show/report.c',

@@ -111,6 +111,7 @@ cluster_tests = {
     'placement/half_moved': [15],
     'placement/many_teams': [10],
     'placement/moves': [30, load],
+    'placement/lost_in_clusters': [15],
     'placement/several_clusters': [15],
     'raft/faults': [110],
     'raft/membership': [30],

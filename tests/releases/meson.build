@@ -23,6 +23,7 @@ foreach name, needs : {
     'mixed_lag': [['releases', 'long'], 30, slow_disk],
     'mixed_leaders': [['releases', 'long'], 30, []],
     'mixed_losses': [['releases', 'long'], 30, []],
+    'losses_with_0_10': [['releases', 'long'], 30, []],
     'mixed_programs': [['releases', 'long'], 400, all_clients],
 }
     test(name, python,

@@ -2,166 +2,337 @@
 
 #include <stdio.h>
 
-#include "base/clock.h"
 #include "cli/show/report.h"
 
-#define PAGE_SIZE 1000
 /* Fewer losses need no summary. */
 #define MASS_LOSS_MIN 10
+/* In the summary. */
+#define HOLDERS_MAX 5
 
-static const struct cli_column columns[] = {
-    {"FREED", "freed"},   {"NAME", "name"},   {"TOKEN", "token"},
-    {"HOLDER", "client"}, {"CAUSE", "cause"}, {"DETAILS", "details"},
-};
+/* --- The document: the records of all clusters together --- */
 
-struct loss_report {
-    json_t *losses, *counts, *missing_nodes, *other_homes;
-    size_t total, max;
-    uint64_t complete_since_unix_ms; /* UINT64_MAX: not complete */
-};
-
-static json_t *loss_json(const struct fl_loss *loss)
+/* Returns a new reference to the object. */
+static json_t *with_cluster(json_t *object, const struct cli_loss_record *record)
 {
-    return json_pack("{s:o, s:I, s:s, s:I, s:s, s:s, s:s, s:s, s:I, s:I, s:s, s:s}", "freed",
-                     cli_time_json(loss->at_unix_ms), "at_unix_ms", (json_int_t)loss->at_unix_ms,
-                     "name", loss->name, "token", (json_int_t)loss->token, "client", loss->client,
-                     "identity", loss->identity, "cause", loss->cause, "details", loss->details,
-                     "ttl_ms", (json_int_t)loss->ttl_ms, "outage_ms", (json_int_t)loss->outage_ms,
-                     "by", loss->by, "reason", loss->reason);
+    if (record->cluster != NULL)
+        json_object_set_new(object, "cluster", json_string(record->cluster));
+    return json_incref(object);
 }
 
-static json_int_t integer_of(const json_t *object, const char *key)
+/* Clocks decide only between clusters. Each cluster's losses keep the order of its log. */
+static json_t *newest_losses(const struct cli_loss_records *records, size_t max)
 {
-    return json_integer_value(json_object_get(object, key));
-}
+    size_t n_taken[FL_ARRAY_LEN(records->at)] = {0};
+    json_t *losses = json_array();
 
-static void add_missing_node(json_t *nodes, const struct fl_missing_node *node)
-{
-    json_int_t id = (json_int_t)node->node_id;
+    while (json_array_size(losses) < max) {
+        json_t *newest = NULL;
+        size_t from = 0;
 
-    for (size_t i = 0; i < json_array_size(nodes); i++)
-        if (integer_of(json_array_get(nodes, i), "node_id") == id)
-            return;
-    json_array_append_new(nodes, json_pack("{s:I, s:s}", "node_id", id, "error", node->error));
-}
+        for (size_t i = 0; i < records->n; i++) {
+            json_t *loss = json_array_get(records->at[i].losses, n_taken[i]);
 
-static void add_page(struct loss_report *report, const struct fl_loss_listing *page)
-{
-    for (size_t i = 0; i < page->n_items; i++) {
-        const struct fl_loss *loss = &page->items[i];
-
-        if (report->total++ < report->max)
-            json_array_append_new(report->losses, loss_json(loss));
-        json_object_set_new(report->counts, loss->cause,
-                            json_integer(integer_of(report->counts, loss->cause) + 1));
+            if (cli_number_of(loss, "at_unix_ms") > cli_number_of(newest, "at_unix_ms") ||
+                newest == NULL) {
+                newest = loss;
+                from = i;
+            }
+        }
+        if (newest == NULL)
+            break;
+        n_taken[from]++;
+        json_array_append_new(losses, with_cluster(newest, &records->at[from]));
     }
-    for (size_t i = 0; i < page->n_missing_nodes; i++)
-        add_missing_node(report->missing_nodes, &page->missing_nodes[i]);
-    if (page->complete_since_unix_ms == 0)
-        report->complete_since_unix_ms = UINT64_MAX;
-    else if (page->complete_since_unix_ms > report->complete_since_unix_ms)
-        report->complete_since_unix_ms = page->complete_since_unix_ms;
-    if (report->other_homes == NULL)
-        report->other_homes = cli_other_homes_json(&page->other_homes);
+    return losses;
 }
 
-static int read_all_pages(struct fl_client *client, const char *prefix, uint64_t since_unix_ms,
-                          struct loss_report *report, struct fl_error_info *error)
+static json_t *counts_by_cause(const struct cli_loss_records *records)
 {
-    struct fl_loss_listing *page = NULL;
-
-    do {
-        struct fl_loss_listing *previous = page;
-        int r =
-            fl_list_losses(client, prefix, since_unix_ms,
-                           previous != NULL ? previous->next_page : NULL, PAGE_SIZE, &page, error);
-
-        fl_loss_listing_free(previous);
-        if (r < 0)
-            return r;
-        add_page(report, page);
-    } while (page->more);
-    fl_loss_listing_free(page);
-    return 0;
-}
-
-/* Takes the report's lists. Rounds the start of the complete time up, to claim nothing more. */
-static json_t *report_json(const struct loss_report *report, uint64_t since_unix_ms)
-{
-    uint64_t complete_ms = report->complete_since_unix_ms;
-
-    return json_pack("{s:I, s:o, s:o, s:b, s:o, s:b, s:o, s:o, s:o*}", "total",
-                     (json_int_t)report->total, "counts", report->counts, "losses", report->losses,
-                     "more", report->total > report->max, "since", cli_time_json(since_unix_ms),
-                     "complete", complete_ms <= since_unix_ms, "complete_since",
-                     complete_ms != UINT64_MAX ? cli_time_json(complete_ms + 999) : json_null(),
-                     "missing_nodes", report->missing_nodes, "other_homes", report->other_homes);
-}
-
-static void print_counts(const struct loss_report *report)
-{
-    static const struct cli_column count_columns[] = {{"LOST", "count"}, {"CAUSE", "cause"}};
-    json_t *rows = json_array(), *count;
+    json_t *counts = json_object(), *count;
     const char *cause;
 
-    json_object_foreach(report->counts, cause, count)
-    {
-        cli_rank_row(rows, json_pack("{s:O, s:s}", "count", count, "cause", cause), "count", true,
-                     json_object_size(report->counts));
+    for (size_t i = 0; i < records->n; i++) {
+        json_object_foreach(records->at[i].counts, cause, count)
+        {
+            cli_add_to_number(counts, cause, json_integer_value(count));
+        }
     }
-    CLI_PRINT_TABLE(rows, count_columns);
+    return counts;
+}
+
+static json_t *top_holders(const struct cli_loss_records *records)
+{
+    json_t *all = json_object(), *top = json_array(), *holder;
+    const char *key;
+
+    for (size_t i = 0; i < records->n; i++) {
+        json_object_foreach(records->at[i].holders, key, holder)
+        {
+            json_t *sum = json_object_get(all, key);
+
+            if (sum != NULL)
+                cli_add_to_number(sum, "count", cli_number_of(holder, "count"));
+            else
+                json_object_set_new(all, key, json_copy(holder));
+        }
+    }
+    json_object_foreach(all, key, holder)
+    {
+        cli_rank_row(top, json_incref(holder), "count", true, HOLDERS_MAX);
+    }
+    json_decref(all);
+    return top;
+}
+
+static json_t *missing_nodes(const struct cli_loss_records *records)
+{
+    json_t *nodes = json_array();
+
+    for (const struct cli_loss_record *r = records->at; r != records->at + records->n; r++)
+        for (size_t i = 0; i < json_array_size(r->missing_nodes); i++)
+            json_array_append_new(nodes, with_cluster(json_array_get(r->missing_nodes, i), r));
+    return nodes;
+}
+
+/* The names of the clusters whose losses are missing. */
+static json_t *missing_clusters(const struct cli_loss_records *records)
+{
+    json_t *names;
+
+    if (records->table_error[0] != '\0')
+        return json_incref(records->at[0].other_homes);
+    names = json_array();
+    for (size_t i = 0; i < records->n; i++)
+        if (records->at[i].error.code < 0)
+            json_array_append_new(names, json_string(records->at[i].cluster));
+    return names;
+}
+
+/* Rounds up, to claim nothing more. */
+static json_t *complete_since_json(uint64_t unix_ms)
+{
+    return unix_ms != UINT64_MAX ? cli_time_json(unix_ms + 999) : json_null();
+}
+
+static json_t *error_json(const char *message)
+{
+    char escaped[2048];
+
+    return json_string(fl_str_as_utf8(message, escaped, sizeof escaped));
+}
+
+static json_t *clusters_json(const struct cli_loss_records *records)
+{
+    json_t *clusters = json_array();
+
+    for (const struct cli_loss_record *r = records->at; r != records->at + records->n; r++) {
+        bool is_unexplained = r->error.code < 0 && r->error.message[0] == '\0';
+
+        if (r->cluster != NULL)
+            json_array_append_new(clusters,
+                                  json_pack("{s:s, s:o, s:o}", "name", r->cluster, "complete_since",
+                                            complete_since_json(r->complete_since_unix_ms), "error",
+                                            error_json(is_unexplained ? fl_strerror(r->error.code)
+                                                                      : r->error.message)));
+    }
+    return clusters;
+}
+
+static uint64_t later_of(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+/* What the list lacks. A young cluster is not complete since yesterday, but lacks no line. */
+static json_t *gaps_json(const struct cli_loss_records *records, uint64_t since_unix_ms)
+{
+    bool lacks_lines = records->table_error[0] != '\0';
+    uint64_t complete_ms = lacks_lines ? UINT64_MAX : 0, omitted_ms = 0, expiring_ms = 0;
+
+    for (const struct cli_loss_record *r = records->at; r != records->at + records->n; r++) {
+        complete_ms = later_of(complete_ms, r->complete_since_unix_ms);
+        omitted_ms = later_of(omitted_ms, r->omitted_unix_ms);
+        expiring_ms = later_of(expiring_ms, r->may_expire_until_unix_ms);
+        lacks_lines |= r->complete_since_unix_ms == UINT64_MAX ||
+                       (r->has_early_gap && r->complete_since_unix_ms > since_unix_ms);
+    }
+    return json_pack(
+        "{s:b, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o}", "complete", complete_ms <= since_unix_ms,
+        "complete_since", complete_since_json(complete_ms), "at_least", lacks_lines, "omitted",
+        omitted_ms != 0 ? cli_time_json(omitted_ms) : json_null(), "may_expire_until",
+        expiring_ms != 0 ? cli_time_json(expiring_ms + 999) : json_null(), "missing_nodes",
+        missing_nodes(records), "other_homes", missing_clusters(records), "clusters",
+        clusters_json(records), "table_error", error_json(records->table_error));
+}
+
+static json_t *document_of(const struct cli_loss_records *records,
+                           const struct cli_loss_query *query)
+{
+    json_t *document = gaps_json(records, query->since_unix_ms);
+    size_t total = 0;
+
+    for (size_t i = 0; i < records->n; i++)
+        total += records->at[i].total;
+    json_object_set_new(document, "total", json_integer((json_int_t)total));
+    json_object_set_new(document, "counts", counts_by_cause(records));
+    json_object_set_new(document, "top_holders", top_holders(records));
+    json_object_set_new(document, "losses", newest_losses(records, query->max));
+    json_object_set_new(document, "more", json_boolean(total > query->max));
+    json_object_set_new(document, "since", cli_time_json(query->since_unix_ms));
+    return document;
+}
+
+/* --- The text --- */
+
+static bool is_true(const json_t *object, const char *key)
+{
+    return json_is_true(json_object_get(object, key));
+}
+
+static bool has_text(const json_t *object, const char *key)
+{
+    return json_string_length(json_object_get(object, key)) != 0;
+}
+
+static const char *count_prefix(const json_t *document)
+{
+    return is_true(document, "at_least") ? "at least " : "";
+}
+
+/* Takes the rows, which have a "count". */
+static void print_counts(const json_t *document, json_t *rows, const struct cli_column *columns,
+                         size_t n_columns)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        char text[48];
+
+        snprintf(text, sizeof text, "%s%" JSON_INTEGER_FORMAT, count_prefix(document),
+                 cli_number_of(row, "count"));
+        json_object_set_new(row, "count", json_string(text));
+        if (!has_text(row, "identity"))
+            json_object_del(row, "identity");
+    }
+    cli_print_sparse_table(rows, columns, n_columns, 2);
     putchar('\n');
     json_decref(rows);
 }
 
-static void print_gaps(const struct loss_report *report, const json_t *document)
+static void print_summary(const json_t *document)
 {
-    if (report->complete_since_unix_ms == UINT64_MAX)
+    static const struct cli_column by_cause[] = {{"LOST", "count"}, {"CAUSE", "cause"}};
+    static const struct cli_column by_holder[] = {
+        {"LOST", "count"}, {"HOLDER", "client"}, {"IDENTITY", "identity"}};
+    json_t *counts = json_object_get(document, "counts"), *causes = json_array(), *count;
+    const char *cause;
+
+    json_object_foreach(counts, cause, count)
+    {
+        cli_rank_row(causes, json_pack("{s:O, s:s}", "count", count, "cause", cause), "count", true,
+                     json_object_size(counts));
+    }
+    print_counts(document, causes, by_cause, FL_ARRAY_LEN(by_cause));
+    print_counts(document, json_deep_copy(json_object_get(document, "top_holders")), by_holder,
+                 FL_ARRAY_LEN(by_holder));
+}
+
+static void print_losses(const json_t *document)
+{
+    static const struct cli_column columns[] = {
+        {"CLUSTER", "cluster"}, {"FREED", "freed"}, {"NAME", "name"},      {"TOKEN", "token"},
+        {"HOLDER", "client"},   {"CAUSE", "cause"}, {"DETAILS", "details"}};
+    const json_t *losses = json_object_get(document, "losses");
+    size_t first = json_array_size(json_object_get(document, "clusters")) != 0 ? 0 : 1;
+
+    if (json_array_size(losses) != 0)
+        cli_print_table(losses, columns + first, FL_ARRAY_LEN(columns) - first);
+    else
+        cli_print_field("No lost locks are recorded since ", document, "since", ".\n");
+    if (is_true(document, "more"))
+        printf("These are the newest %zu of %s%" JSON_INTEGER_FORMAT
+               " losses: use --max or a prefix.\n",
+               json_array_size(losses), count_prefix(document), cli_number_of(document, "total"));
+}
+
+static void print_why_incomplete(const json_t *document)
+{
+    const json_t *clusters = json_object_get(document, "clusters");
+
+    if (has_text(document, "table_error"))
+        cli_print_field("This list may be incomplete, because the placement table, which names the "
+                        "other clusters, cannot be read: ",
+                        document, "table_error", ".\n");
+    else if (json_array_size(clusters) == 0)
         puts("This list may be incomplete, because no node that answered has a working leader.");
-    else if (json_is_true(json_object_get(document, "complete")))
+    for (size_t i = 0; i < json_array_size(clusters); i++) {
+        const json_t *cluster = json_array_get(clusters, i);
+
+        if (has_text(cluster, "complete_since"))
+            continue;
+        cli_print_field("This list may be incomplete, because cluster ", cluster, "name", "");
+        if (has_text(cluster, "error"))
+            cli_print_field(" did not send its losses: ", cluster, "error", ".\n");
+        else
+            puts(" has no working leader, according to the nodes that answered.");
+    }
+}
+
+static void print_missing_nodes(const json_t *nodes)
+{
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *node = json_array_get(nodes, i);
+
+        printf("Node %" JSON_INTEGER_FORMAT, cli_number_of(node, "node_id"));
+        if (has_text(node, "cluster"))
+            cli_print_field(" of cluster ", node, "cluster", "");
+        cli_print_field(" did not answer, and may know more: ", node, "error", ".\n");
+    }
+}
+
+static void print_gaps(const json_t *document)
+{
+    if (!has_text(document, "complete_since"))
+        print_why_incomplete(document);
+    else if (is_true(document, "complete"))
         cli_print_field("This list is complete for strict locks since ", document, "since", ".\n");
     else
         cli_print_field("This list is complete for strict locks since ", document, "complete_since",
                         ". Earlier losses may be missing.\n");
-    for (size_t i = 0; i < json_array_size(report->missing_nodes); i++) {
-        const json_t *node = json_array_get(report->missing_nodes, i);
-
-        printf("Node %" JSON_INTEGER_FORMAT " did not answer", integer_of(node, "node_id"));
-        cli_print_field(", and may know more: ", node, "error", ".\n");
-    }
-    cli_note_other_homes(document);
+    if (has_text(document, "omitted"))
+        cli_print_field("At ", document, "omitted",
+                        ", a session lost more than 2,000 locks. Only the first 2,000 locks of "
+                        "such a session are listed.\n");
+    if (has_text(document, "may_expire_until"))
+        cli_print_field("After a recent outage, more sessions may still expire until ", document,
+                        "may_expire_until", ": run this command again then.\n");
+    print_missing_nodes(json_object_get(document, "missing_nodes"));
+    if (has_text(document, "table_error"))
+        cli_note_other_homes(document);
 }
 
-static void print_report(const struct loss_report *report, const json_t *document)
+static void print_text(const json_t *document)
 {
-    if (report->total >= MASS_LOSS_MIN || report->total > report->max)
-        print_counts(report);
-    if (report->total != 0)
-        CLI_PRINT_TABLE(report->losses, columns);
-    else
-        cli_print_field("No lost locks are recorded since ", document, "since", ".\n");
-    if (report->total > report->max)
-        printf("These are the newest %zu of %zu losses: use --max or a prefix.\n", report->max,
-               report->total);
-    print_gaps(report, document);
+    if (cli_number_of(document, "total") >= MASS_LOSS_MIN || is_true(document, "more"))
+        print_summary(document);
+    print_losses(document);
+    print_gaps(document);
 }
 
-int cli_show_losses(const struct cli_common *common, const char *prefix, uint64_t within_ms,
-                    uint32_t max)
+int cli_show_losses(const struct cli_common *common, const struct cli_loss_query *query)
 {
-    uint64_t now_ms = fl_wall_ms(), since_unix_ms = within_ms < now_ms ? now_ms - within_ms : 0;
-    struct loss_report report = {json_array(), json_object(), json_array(), .max = max};
+    struct cli_loss_records records;
     struct fl_error_info error;
-    int r = read_all_pages(common->client, prefix, since_unix_ms, &report, &error);
-    json_t *document = report_json(&report, since_unix_ms);
+    json_t *document = NULL;
 
-    if (r == 0 && common->json)
+    if (cli_loss_records_read(common, query, &records, &error) == 0)
+        document = document_of(&records, query);
+    cli_loss_records_deinit(&records);
+    if (document == NULL)
+        return cli_request_error(common, &error);
+    if (common->json)
         cli_print_json(json_incref(document));
-    else if (r == 0)
-        print_report(&report, document);
+    else
+        print_text(document);
     json_decref(document);
-    if (r == FL_E_UNSUPPORTED)
-        snprintf(error.message, sizeof error.message,
-                 "--lost needs servers of release 0.10.0 or later");
-    return r < 0 ? cli_request_error(common, &error) : 0;
+    return 0;
 }

@@ -2,10 +2,9 @@
 #ifndef FL_CLI_SHOW_LOSSES_H
 #define FL_CLI_SHOW_LOSSES_H
 
-#include "cli/cli.h"
+#include "cli/show/loss_records.h"
 
-/* Counts the losses of the last `within_ms`, and shows the newest `max`. Returns the exit code. */
-int cli_show_losses(const struct cli_common *common, const char *prefix, uint64_t within_ms,
-                    uint32_t max);
+/* Counts the losses in all clusters, and shows the newest ones. Returns the exit code. */
+int cli_show_losses(const struct cli_common *common, const struct cli_loss_query *query);
 
 #endif

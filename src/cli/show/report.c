@@ -101,6 +101,16 @@ json_t *cli_claim_json(const struct fl_claim_item *item)
                      (json_int_t)item->for_ms, "waiters", (json_int_t)item->waiters);
 }
 
+json_int_t cli_number_of(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
+
+void cli_add_to_number(json_t *object, const char *key, json_int_t n)
+{
+    json_object_set_new(object, key, json_integer(cli_number_of(object, key) + n));
+}
+
 void cli_rank_row(json_t *rows, json_t *row, const char *key, bool is_descending, size_t max)
 {
     json_int_t number = json_integer_value(json_object_get(row, key));

@@ -23,6 +23,9 @@ int cli_verdict_exit_code(const json_t *verdict);
 /* In UTC, as in the logs, so that people can search for it. */
 json_t *cli_time_json(uint64_t unix_ms);
 json_t *cli_claim_json(const struct fl_claim_item *item);
+/* 0: the object is NULL, or has no such number. */
+json_int_t cli_number_of(const json_t *object, const char *key);
+void cli_add_to_number(json_t *object, const char *key, json_int_t n);
 /* Adds the row to at most `max` rows in the order of their number `key`. Takes the row. */
 void cli_rank_row(json_t *rows, json_t *row, const char *key, bool is_descending, size_t max);
 

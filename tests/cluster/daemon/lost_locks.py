@@ -4,6 +4,7 @@ import os
 import pathlib
 import random
 import tempfile
+import time
 import unittest
 from unittest import mock
 
@@ -61,6 +62,7 @@ class Listing(OneNode):
         self.assertIn("the newest 20 of 1101", text)
         self.assertRegex(self.bed.tool("history", "--lost", "b/").stdout,
                          rf"^FREED.*\n\S+Z +b/1 +{token} +worker .*by bob: stuck\nThis list")
+        self.assertRegex(text, r"\n\nLOST +HOLDER\n1101 +worker\n\n")
         listed = self.bed.json("history", "--lost", "a/*", "--max", "5000")["losses"]
         self.assertCountEqual([loss["name"] for loss in listed], [f"a/{i}" for i in range(1100)])
         self.assertEqual(self.page(prefix="a/", page_size=7)["counts"], [{"cause": "session_end", "count": 7}])
@@ -111,6 +113,37 @@ class Files(OneNode):
         after = self.page()
         self.assertEqual(after["losses"][1:], before["losses"])
         self.assertGreater(after["complete_since_unix_ms"], after["losses"][0]["at_unix_ms"])
+
+    def test_a_session_with_very_many_locks_lists_its_first_and_erases_no_other_loss(self) -> None:
+        self.lose("earlier")
+        names = [f"mail/{i:04}/{'x' * 150}" for i in range(6000)]
+        self.lose(*names)
+        wait_for(lambda: metrics(self.bed.http[1])['fencelock_locks_lost_total{cause="session_end"}'] == 6001,
+                 "the count of all losses")
+        for is_restarted in False, True:
+            if is_restarted:
+                self.stop()
+                self.start()
+            self.assertGreater(self.page()["complete_since_unix_ms"], self.page()["losses"][0]["at_unix_ms"])
+            listed = self.bed.json("history", "--lost", "--max", "9999")
+            self.assertEqual([loss["name"] for loss in reversed(listed["losses"])], ["earlier", *names[:2000]])
+            self.assertRegex(self.bed.tool("history", "--lost").stdout,
+                             r"(?s)\nat least 2001 +session_end\n.*\nat least 2001 +worker\n.*20 of at least 2001 "
+                             r".*Only the first 2,000 locks")
+        later = self.bed.json("history", "--lost", "--since", "0")
+        self.assertEqual((later["complete"], later["at_least"], later["omitted"]), (True, False, None))
+
+    def test_after_an_outage_the_list_says_that_older_sessions_may_still_expire(self) -> None:
+        older = self.hold("older")
+        self.assertEqual(self.page()["may_expire_until_unix_ms"], 0)
+        self.stop()
+        started_ms = time.time() * 1000
+        self.start()
+        self.assertGreater(self.page()["may_expire_until_unix_ms"], started_ms + 600000)
+        self.assertIn("more sessions may still expire until", self.bed.tool("history", "--lost").stdout)
+        self.hold("newer")
+        self.call("AdminService/EndSession", session_id=older, reason="drained")
+        self.assertIsNone(self.bed.json("history", "--lost")["may_expire_until"])
 
     def test_a_new_cluster_starts_among_the_files_and_ignores_them(self):
         self.lose("old")
@@ -177,6 +210,7 @@ class Damage(OneNode):
             self.assertEqual(self.page(prefix="first")["losses"], [])
             self.assertGreater(self.page()["complete_since_unix_ms"], lost_ms)
             self.assertEqual(self.bed.json("history", "--lost", "9/")["total"], 1000)
+            self.assertTrue(self.bed.json("history", "--lost")["at_least"])
             self.stop()
             self.assertLessEqual(sum(path.stat().st_size for path in self.file.parent.glob("lost-locks*")), 2 << 20)
             self.start()
