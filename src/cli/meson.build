@@ -55,6 +55,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'show/loss_records.c',
     'show/losses.c',
     'show/ls.c',
+    'show/moment.c',
     'show/report.c',
     'show/sessions.c',
     'show/status.c',

@@ -59,6 +59,7 @@ unit_tests = [
     ['cli', ['cli_printing'], [], [cli_dep, declare_dependency(link_args: '-Wl,--wrap=fl_stderr_printf,--wrap=fl_stderr_flush')]],
     ['cli', ['cli_retries'], ['client/fake_channel.c'], [cli_dep, client_threads_dep,
         declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms,--wrap=fl_acquire_all_async')]],
+    ['cli', ['cli_moment'], ['../../src/cli/show/moment.c'], [base_dep]],
     ['cli', ['kube_plan'], ['../../src/cli/kubernetes/kube_plan.c'], [base_dep]],
     ['daemon', ['daemon_options'], [], [daemon_dep, threads]],
     ['daemon', ['typed_files'], [], [cli_dep, daemon_dep, threads]],

@@ -87,10 +87,22 @@ class Listing(OneNode):
         self.assertIn("no progress", hold["reason"])
         self.assertRegex(self.bed.log(1), r"lock stuck \(token \d+\) was lost after \d+ s: the client gave")
 
+    def test_since_takes_a_local_time_and_the_times_of_the_list(self) -> None:
+        self.lose("L")
+        loss, = self.bed.json("history", "--lost", "--since", "-1h")["losses"]
+        listed = self.bed.json("history", "--lost", "--since", loss["freed"])
+        self.assertEqual((listed["since"], listed["losses"]), (loss["freed"], [loss]))
+        in_india = self.bed.environment() | {"TZ": "IST-5:30"}
+        listed = self.bed.json("history", "--lost", "--since", "2020-01-02 02:00", env=in_india)
+        self.assertEqual(listed["since"], "2020-01-01T20:30:00Z")
+        self.assertIn('write --since "2020-01-02 02:00"',
+                      self.bed.tool("history", "--lost", "--since", "2020-01-02", "02:00").stderr)
+
     def test_wrong_arguments_are_named(self):
         for words, complaint in [("L --since 1h", "--since needs --lost"), ("--lost --ago 1h", "use --since"),
                                  ("", "NAME"),
                                  ("--lost --since night", "--since: invalid"),
+                                 ("--lost --since 2am", "such as 02:00"), ("--lost --since tomorrow", "in the future"),
                                  ("--lost a b", "unexpected"), ("L --max 1001", "1000")]:
             self.assertIn(complaint, self.bed.tool("history", *words.split(), code=64).stderr)
         for field, value in ("page_token", "7"), ("page_size", 1001), ("prefix", "a\n"):

@@ -1,0 +1,230 @@
+#include "cli/show/moment.h"
+
+#include <strings.h>
+#include <time.h>
+
+#include "base/value.h"
+
+#define DAY_MS UINT64_C(86400000)
+
+/* --- Words. A take_ function moves `rest` only if it succeeds --- */
+
+static void skip(struct fl_str *rest, size_t len)
+{
+    *rest = (struct fl_str){rest->data + len, rest->len - len};
+}
+
+static bool take_word(struct fl_str *rest, const char *word)
+{
+    size_t len = strlen(word);
+
+    if (rest->len < len || strncasecmp(rest->data, word, len) != 0)
+        return false;
+    skip(rest, len);
+    return true;
+}
+
+static size_t count_digits(struct fl_str text)
+{
+    size_t n = 0;
+
+    while (n < text.len && text.data[n] >= '0' && text.data[n] <= '9')
+        n++;
+    return n;
+}
+
+static bool take_number(struct fl_str *rest, size_t digits_min, size_t digits_max, int max,
+                        int *ret_number)
+{
+    size_t n = count_digits(*rest) < digits_max ? count_digits(*rest) : digits_max;
+    uint64_t number;
+
+    if (n < digits_min || !fl_str_to_number((struct fl_str){rest->data, n}, (uint64_t)max, &number))
+        return false;
+    *ret_number = (int)number;
+    skip(rest, n);
+    return true;
+}
+
+/* --- Ages --- */
+
+/* Other options have no weeks. Like them, this reads a bare number as seconds. */
+static bool parse_length(struct fl_str text, uint64_t *ret_ms)
+{
+    struct fl_str number = {text.data, strspn(text.data, "0123456789.")}, rest = text;
+    uint64_t weeks_ms, rest_ms = 0;
+
+    if (fl_value_time(text, 1000, ret_ms))
+        return true;
+    skip(&rest, number.len);
+    rest = fl_value_trim(rest);
+    if (!(take_word(&rest, "weeks") || take_word(&rest, "week") || take_word(&rest, "w")) ||
+        !fl_value_time(number, 7 * DAY_MS, &weeks_ms))
+        return false;
+    return (rest.len == 0 || fl_value_time(rest, 0, &rest_ms)) &&
+           !__builtin_add_overflow(weeks_ms, rest_ms, ret_ms);
+}
+
+static bool parse_age(struct fl_str text, uint64_t now_ms, uint64_t *ret_unix_ms)
+{
+    bool is_ahead = take_word(&text, "+");
+    uint64_t ms;
+
+    if (!is_ahead && !take_word(&text, "-") && text.len > 3 &&
+        fl_value_is((struct fl_str){text.data + text.len - 3, 3}, "ago"))
+        text.len -= 3;
+    if (!parse_length(fl_value_trim(text), &ms))
+        return false;
+    if (is_ahead)
+        return !__builtin_add_overflow(now_ms, ms, ret_unix_ms);
+    *ret_unix_ms = ms < now_ms ? now_ms - ms : 0;
+    return true;
+}
+
+/* --- Days and times --- */
+
+struct moment {
+    struct tm fields; /* tm_mday 0: the day is `days_ahead` of today */
+    int days_ahead, ms;
+    bool has_zone;
+    int offset_s; /* ahead of UTC */
+};
+
+static bool take_day(struct fl_str *text, struct moment *moment)
+{
+    static const char *const names[] = {"yesterday", "today", "tomorrow"};
+    struct fl_str rest = *text;
+    struct tm day = {0}, normalized;
+
+    for (int i = 0; i < 3; i++) {
+        if (take_word(text, names[i])) {
+            moment->days_ahead = i - 1;
+            return true;
+        }
+    }
+    if (!take_number(&rest, 4, 4, 9999, &day.tm_year) || !take_word(&rest, "-") ||
+        !take_number(&rest, 1, 2, 12, &day.tm_mon) || !take_word(&rest, "-") ||
+        !take_number(&rest, 1, 2, 31, &day.tm_mday) || count_digits(rest) != 0)
+        return false;
+    day.tm_year -= 1900;
+    day.tm_mon--;
+    normalized = day;
+    (void)timegm(&normalized);
+    if (normalized.tm_mon != day.tm_mon)
+        return false;
+    moment->fields = day;
+    *text = rest;
+    return true;
+}
+
+/* Of a second. Drops the digits after the milliseconds. */
+static bool take_fraction(struct fl_str *rest, int *ret_ms)
+{
+    size_t n = count_digits(*rest);
+
+    *ret_ms = 0;
+    for (size_t i = 0; i < 3; i++)
+        *ret_ms = 10 * *ret_ms + (i < n ? rest->data[i] - '0' : 0);
+    skip(rest, n);
+    return n != 0;
+}
+
+static bool take_time(struct fl_str *text, struct moment *moment)
+{
+    struct fl_str rest = *text;
+    struct moment read = *moment;
+
+    (void)take_word(&rest, "T");
+    if (!take_number(&rest, 1, 2, 23, &read.fields.tm_hour) || !take_word(&rest, ":") ||
+        !take_number(&rest, 2, 2, 59, &read.fields.tm_min))
+        return false;
+    if (take_word(&rest, ":") &&
+        (!take_number(&rest, 2, 2, 59, &read.fields.tm_sec) ||
+         ((take_word(&rest, ".") || take_word(&rest, ",")) && !take_fraction(&rest, &read.ms))))
+        return false;
+    *moment = read;
+    *text = rest;
+    return true;
+}
+
+/* "", "Z", "UTC", "+01:00", "-0500" or "+01". Names such as CST are ambiguous. */
+static bool parse_zone(struct fl_str rest, struct moment *moment)
+{
+    int sign, hours, minutes = 0;
+
+    moment->has_zone = rest.len != 0;
+    if (rest.len == 0 || fl_value_is(rest, "z utc gmt"))
+        return true;
+    sign = take_word(&rest, "+") ? 1 : take_word(&rest, "-") ? -1 : 0;
+    if (sign == 0 || !take_number(&rest, 2, 2, 23, &hours))
+        return false;
+    if ((take_word(&rest, ":") || rest.len != 0) && !take_number(&rest, 2, 2, 59, &minutes))
+        return false;
+    moment->offset_s = sign * (3600 * hours + 60 * minutes);
+    return rest.len == 0;
+}
+
+static void fill_in_day(struct moment *moment, time_t now)
+{
+    time_t shifted = now + moment->offset_s;
+    struct tm today;
+
+    if (moment->has_zone)
+        gmtime_r(&shifted, &today);
+    else
+        localtime_r(&now, &today);
+    moment->fields.tm_year = today.tm_year;
+    moment->fields.tm_mon = today.tm_mon;
+    moment->fields.tm_mday = today.tm_mday + moment->days_ahead;
+}
+
+/* When clocks change, a local time occurs twice or never. The earlier reading hides no event. */
+static time_t from_local_time(struct tm fields)
+{
+    time_t readings[2];
+    bool occurs[2];
+
+    for (int is_summer = 0; is_summer < 2; is_summer++) {
+        struct tm read = fields;
+
+        read.tm_isdst = is_summer;
+        readings[is_summer] = mktime(&read);
+        occurs[is_summer] = read.tm_isdst == is_summer;
+    }
+    if (occurs[0] != occurs[1])
+        return readings[occurs[1]];
+    return readings[readings[1] < readings[0]];
+}
+
+static bool parse_day_and_time(struct fl_str rest, uint64_t now_ms, uint64_t *ret_unix_ms)
+{
+    struct moment moment = {0};
+    bool has_day = take_day(&rest, &moment);
+    time_t at;
+
+    rest = fl_value_trim(rest);
+    /* After a day alone, "-02:00" is more likely a time than a zone. */
+    if (!take_time(&rest, &moment) &&
+        (!has_day || (rest.len != 0 && !fl_value_is(rest, "z utc gmt"))))
+        return false;
+    if (!parse_zone(fl_value_trim(rest), &moment))
+        return false;
+    tzset();
+    if (moment.fields.tm_mday == 0)
+        fill_in_day(&moment, (time_t)(now_ms / 1000));
+    at =
+        moment.has_zone ? timegm(&moment.fields) - moment.offset_s : from_local_time(moment.fields);
+    *ret_unix_ms = at >= 0 ? (uint64_t)at * 1000 + (uint64_t)moment.ms : 0;
+    return true;
+}
+
+bool cli_parse_moment(const char *text, uint64_t now_unix_ms, uint64_t *ret_unix_ms)
+{
+    struct fl_str rest = fl_value_trim(fl_str_from(text));
+
+    *ret_unix_ms = now_unix_ms;
+    if (take_word(&rest, "@"))
+        return fl_value_time(rest, 1000, ret_unix_ms) && count_digits(rest) == rest.len;
+    return fl_value_is(rest, "now") || parse_age(rest, now_unix_ms, ret_unix_ms) ||
+           parse_day_and_time(rest, now_unix_ms, ret_unix_ms);
+}
