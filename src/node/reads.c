@@ -487,6 +487,7 @@ struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena)
     if (node->is_leader && permit == FL_PERMIT_REPLACED)
         status.refusal = (char *)"REPLACED";
     status.node_id = node->config.node_id;
+    status.uptime_ms = node->now_ms - node->started_ms + 1; /* 0 would mean "unknown" */
     status.leader_id = node->leader_id;
     status.term = node->term;
     if (status.format_level < fl_node__level(node))

@@ -443,6 +443,25 @@ TEST(a_repeated_wait_is_not_refused_because_of_load)
     rig_free(rig);
 }
 
+static uint64_t uptime_ms_of(struct rig *rig)
+{
+    uint64_t tag = rig_call(rig, "", FL_REQ_STATUS, RIG_MESSAGE(StatusRequest, status_request, ));
+    const Fencelock__V1__StatusResponse *status = rig_response(rig, tag);
+
+    return status->nodes[0]->uptime_ms;
+}
+
+/* The rig's clock, like a machine's, has run before the node starts. */
+TEST(the_uptime_counts_from_the_start_of_the_node_and_is_never_zero)
+{
+    struct rig *rig = rig_new(0);
+
+    assert_int_equal(uptime_ms_of(rig), 1);
+    rig_pass(rig, 5000);
+    assert_int_equal(uptime_ms_of(rig), 5001);
+    rig_free(rig);
+}
+
 TEST_WITH(a_follower_names_the_leader_and_answers_status_and_stale_reads, struct rig *rig)
 {
     const Fencelock__V1__StatusResponse *status;
