@@ -230,6 +230,20 @@ async function deadlocksAreShown(page) {
   await sees(page, /settler-eu-\d waits for ledger\/[ab], held by settler-eu-\d, who waits for ledger\/[ab]/, "#notices");
 }
 
+// Threads of two clients wait for each other's locks all the time. Only a cycle in which nothing moves is worth a warning.
+async function onlyALastingCycleRaisesTheWarning(page) {
+  const warning = page.locator("#notices .notice", { hasText: "Possible deadlock" });
+  const renewals = [
+    (queue) => { queue.holders[0].for_ms = 100; },
+    (queue) => { queue.waiters = [{ ...queue.waiters[0], session_id: "s_another" }, { ...queue.waiters[0], for_ms: 100 }]; },
+  ];
+  for (const renew of renewals) {
+    await warning.waitFor();
+    await withAnswers(page, "AdminService/ListWaits", (list) => renew(list.names.find((queue) => queue.name === "ledger/a")),
+      () => warning.waitFor({ state: "detached" }));
+  }
+}
+
 async function foldersCanBeOpened(page) {
   await page.getByRole("link", { name: "Names" }).click();
   await page.getByRole("button", { name: "invoice/", exact: true }).click();
@@ -467,7 +481,8 @@ async function main() {
     await desktop.emulateMedia({ colorScheme: "light" });
     for (const page of [desktop, phone]) await latenciesAreShownAsBounds(page);
     console.log("ok latenciesAreShownAsBounds");
-    for (const story of [theFirstScreenShowsWhatIsStuck, theBusiestClientsAreShownAsText, tilesAndPlotsAgree, aP99AboveItsGoalStandsOut]) {
+    for (const story of [theFirstScreenShowsWhatIsStuck, theBusiestClientsAreShownAsText, tilesAndPlotsAgree, aP99AboveItsGoalStandsOut,
+      onlyALastingCycleRaisesTheWarning]) {
       await story(desktop);
       console.log(`ok ${story.name}`);
     }

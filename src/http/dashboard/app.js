@@ -296,7 +296,7 @@ function notices() {
   if (state.refusal) return [h("p", { class: "notice" }, state.refusal)];
   if (isFailing(health))
     return [views.problem({ level: "critical", text: causeOf(health.error), next_step: "Open the dashboard of another node, or run `fencelock status`." })];
-  return views.problems(health.current?.status.verdict.problems || [], deadlocks.current?.cycles || []);
+  return views.problems(health.current?.status.verdict.problems || [], deadlocks.current);
 }
 
 function drawAge() {
