@@ -10,12 +10,14 @@ import subprocess
 import time
 import unittest
 
+from releases import released
 from rig import PATIENCE, ROOT, Bed, DiskBed, Prometheus, Redis, can_have_disks, free_address, wait_for
 
 with open(os.path.join(ROOT, "packaging", "monitoring", "dashboard.json")) as grafana:
     PANELS = {panel["title"]: panel for panel in json.load(grafana)["panels"]}
 SURVIVES, LAST = "locks survive the next failure", "the next failure stops locks"
 NO_LEADER = "no leader: no locks are granted"
+WITHOUT_UPTIME = "0de6ec05"  # release 0.10.0
 
 
 def eventually(check):
@@ -219,6 +221,28 @@ class Outages(Rig):
         self.bed.tool("placement", "sync", check=False)
         refusal = "no new locks are granted"
         self.expect("not-placed", 2, refusal, "not in the placement table", (refusal, "locks are refused"))
+
+
+class RecentPast(Rig):
+    def node_row(self, node, role, uptime):
+        label = r"(?:\s+[A-Z][a-z ]+)?\s+"  # on a phone, before each cell
+        return label.join([f"{node}", role, re.escape(self.bed.peer(node)), f"<i>zone-{node}", uptime]) + r"\s"
+
+    def test_the_overview_shows_a_crash_beside_a_node_without_an_uptime(self):
+        bed = Bed(3)
+        bed.programs[3] = f"{released.build(WITHOUT_UPTIME)}/bin/fencelockd"
+        bed.own_options = {i: ["--zone", f"<i>zone-{i}"] for i in bed.nodes}
+        self.start(bed)
+        self.open(1)
+        up = r"(follower|leader)", r"[\d.]+ (m?s|min)"
+        for node, row in (1, up), (2, up), (3, (up[0], "–")):
+            self.sees("nodes", main=self.node_row(node, *row))
+        self.bed.kill(2)
+        self.sees("node-down", main=self.node_row(2, "unreachable", "–"))
+        self.bed.start(2)
+        self.sees("node-back", main=self.node_row(2, *up), color="good")
+        uptimes = {node["node_id"]: node["uptime_ms"] for node in self.bed.json("status")["nodes"]}
+        self.assertEqual(sorted(uptimes, key=uptimes.get), [3, 2, 1])
 
 
 class StuckJobs(Rig):
