@@ -322,6 +322,40 @@ async function lostLocksAreListedAsText(page) {
   await until(async () => /^(?!.*ledger).*INV-8100/s.test(await text(page)), "that prefix alone");
 }
 
+// The texts of these elements that take more than one line.
+const wrapped = (page, selector) => page.locator(selector).evaluateAll((elements) => elements.filter((element) => {
+  const range = document.createRange();
+  range.selectNodeContents(element);
+  return range.getClientRects().length > 1;
+}).map((element) => element.textContent));
+
+// A cluster from `fencelock init` starts its tokens at the clock.
+async function realTokensFitOnOneLine(page) {
+  const token = 1798851600123456, size = page.viewportSize();
+  const lengthen = (list) => list.losses.forEach((loss) => Object.assign(loss, { token, client: "payments-7d9f8b6c5d-x2x7q:1", identity: "payments",
+    cause: "silent", details: "the cluster was up, but heartbeats stopped: check the client, its network and its gateway" }));
+  await withAnswers(page, "AdminService/ListLosses", lengthen, async () => {
+    await sees(page, `${token}`);
+    for (const width of [390, 700, 1000, size.width]) {
+      await page.setViewportSize({ ...size, width });
+      assert.deepEqual(await wrapped(page, '[data-label="Token"] .id'), [], `at ${width} pixels`);
+      await fits(page);
+      await shoot(page, `lost-tokens-${width}`);
+    }
+  });
+}
+
+// `expected`: 01:00 UTC on a day in winter and on one in summer.
+async function timesNameTheirZone(page, expected) {
+  const times = [Date.UTC(2027, 0, 2, 1), Date.UTC(2027, 6, 2, 1)];
+  const change = (list) => Object.assign(list, {
+    losses: times.map((at_unix_ms) => ({ ...list.losses[0], at_unix_ms })), complete_since_unix_ms: times[0] - 999 });
+  await withAnswers(page, "AdminService/ListLosses", change, async () => {
+    await sees(page, `since ${expected[0]}.`);
+    assert.deepEqual(await page.locator("td time").allInnerTexts(), expected);
+  });
+}
+
 async function aFreeLockIsFoundByItsName(page) {
   await sees(page, "ledger/a");
   await page.getByLabel("Prefix").fill("invoice/us/INV-8100");
@@ -453,8 +487,9 @@ async function main() {
     await context.addInitScript(stopAging);
     return context.newPage();
   };
-  const newDesktop = () => newPage({ viewport: { width: 1360, height: 1000 } });
-  const newPhone = () => newPage({ viewport: { width: 390, height: 844 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, colorScheme: "dark" });
+  const newDesktop = () => newPage({ viewport: { width: 1360, height: 1000 }, timezoneId: "Europe/Berlin" });
+  const newPhone = () => newPage({ viewport: { width: 390, height: 844 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, colorScheme: "dark",
+    timezoneId: "America/St_Johns" });
   const desktop = await newDesktop(), phone = await newPhone();
   for (const page of [desktop, phone]) {
     page.on("console", (m) => { if (m.type() === "error" && page.isOurs !== false) complaints.push(m.text()); });
@@ -510,6 +545,10 @@ async function main() {
       await lostLocksAreListedAsText(page);
       await shoot(page, `lost-${name}`);
     }
+    await realTokensFitOnOneLine(desktop);
+    await timesNameTheirZone(desktop, ["2027-01-02 02:00:00 +01:00", "2027-07-02 03:00:00 +02:00"]);
+    await timesNameTheirZone(phone, ["2027-01-01 21:30:00 -03:30", "2027-07-01 22:30:00 -02:30"]);
+    console.log("ok realTokensFitOnOneLine, timesNameTheirZone");
     await aFreeLockIsFoundByItsName(await back(desktop));
     assert.deepEqual(complaints, []);
     desktop.isOurs = phone.isOurs = false; // from here on, failed requests are expected in the console

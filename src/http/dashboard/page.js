@@ -78,6 +78,13 @@ export function duration(ms) {
   return `${Math.floor(s / 86400)} d ${Math.floor((s % 86400) / 3600)} h`;
 }
 
+// In the browser's time zone, and in a form that `fencelock history --since` takes: 2027-01-02 02:00:00 +01:00.
+export function timestamp(unixMs) {
+  const minutes = -new Date(unixMs).getTimezoneOffset(), iso = (ms) => new Date(ms).toISOString();
+  const local = iso(unixMs + 60000 * minutes).slice(0, 19).replace("T", " ");
+  return `${local} ${minutes < 0 ? "-" : "+"}${iso(60000 * Math.abs(minutes)).slice(11, 16)}`;
+}
+
 // On a phone, rows with more than three columns are shown as cards. A column: [title, function from row to cell, "number"?].
 // A column is left out if all its cells are null.
 export function table(allColumns, rows, empty) {
