@@ -676,8 +676,10 @@ static void serve_monitor(struct fl_site *site, struct fl_http_exchange *x,
     json_t *monitor = fl_metrics_to_json(&metrics);
     struct fl_outcome outcome;
     bool is_admin = fl_gateway_allows(site->gateway, caller, FL_RIGHT_ADMIN, &outcome);
+    bool may_read_all = fl_gateway_allows(site->gateway, caller, FL_RIGHT_READ, &outcome);
 
     json_object_set_new(monitor, "is_admin", json_boolean(is_admin));
+    json_object_set_new(monitor, "may_read_all", json_boolean(may_read_all));
     reply_json(x, monitor);
 }
 

@@ -310,7 +310,7 @@ async function lostLocksAreListedAsText(page) {
   await sees(page, "force-released by operator: its host is gone");
   assert.match(await page.locator("tr", { hasText: HOSTILE }).innerText(), /settler-eu-2.*ended by operator: it waits in a circle/s);
   assert.equal(await page.locator("main img").count(), 0);
-  await sees(page, "This list is complete for strict locks since");
+  await oneOfSeveralClustersIsNotCalledComplete(page);
   await fits(page);
   const gaps = { complete_since_unix_ms: 0, missing_nodes: [{ node_id: 2, error: "it is down" }] };
   await withAnswers(page, "AdminService/ListLosses", (list) => Object.assign(list, gaps, { losses: [...list.losses, ...list.losses] }), async () => {
@@ -354,6 +354,12 @@ async function timesNameTheirZone(page, expected) {
     await sees(page, `since ${expected[0]}.`);
     assert.deepEqual(await page.locator("td time").allInnerTexts(), expected);
   });
+}
+
+async function oneOfSeveralClustersIsNotCalledComplete(page) {
+  await sees(page, "This list shows only cluster eu, and not us.");
+  await sees(page, "The records of cluster eu have no gap for strict locks since");
+  assert.doesNotMatch(await text(page), /complete/);
 }
 
 async function aFreeLockIsFoundByItsName(page) {

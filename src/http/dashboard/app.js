@@ -187,7 +187,7 @@ const pages = {
   async lost(query) {
     frame("Lost locks", "Show", textField("prefix", "Prefix", "Prefix, e.g. invoice/"));
     const list = await get("AdminService/ListLosses", { prefix: query.get("prefix") || "", ...pageOf(query) });
-    return () => fillFrame([], views.losses(list, act));
+    return () => fillFrame([], views.losses(list, health.value, act));
   },
   async sessions(query) {
     const search = (query.get("search") || "").trim(), isId = /^s_[0-9a-f]{32}$/.test(search);
