@@ -381,6 +381,92 @@ async function lostNodesAreReported(page, cluster, own) {
   await sees(page, "does not answer", "#notices");
 }
 
+// --- The tile of lost locks, on a cluster of its own ---
+
+const DAY_MS = 24 * 3600 * 1000;
+const TILE = "#recent-losses";
+
+// Loads the page again, because the tile keeps its answer for 30 s.
+async function tileShows(page, expected) {
+  await page.reload();
+  await until(async () => /^Lost in 24 hours\n[^…]/.test(await text(page, TILE)), "the tile's answer");
+  assert.match((await text(page, TILE)).replace("Lost in 24 hours\n", ""), expected);
+  await fits(page);
+}
+
+// The answers are those of a cluster that has run for two days, with these changes.
+const afterTwoDays = (page, changes, story) => withAnswers(page, "AdminService/ListLosses",
+  (list) => Object.assign(list, { complete_since_unix_ms: Date.now() - 2 * DAY_MS }, changes), story);
+
+async function lose(origin, prefix, n) {
+  const session_id = await open(origin, "worker");
+  for (let i = 0; i < n; i++) await acquire(origin, session_id, `${prefix}${i}`);
+  await call(origin, "AdminService/EndSession", { session_id, by: "ada", reason: "drained" });
+}
+
+async function theTileShowsNoZeroThatItDoesNotKnow(page) {
+  await afterTwoDays(page, {}, () => tileShows(page, /^0$/));
+  await afterTwoDays(page, { other_homes: ["us"] }, () => tileShows(page, /^0\nonly cluster dev$/));
+  await afterTwoDays(page, { complete_since_unix_ms: Date.now() - DAY_MS / 16 }, () => tileShows(page, /^unknown\nnone in the last 1 h \d+ min$/));
+  await afterTwoDays(page, { complete_since_unix_ms: 0 }, () => tileShows(page, /^unknown$/));
+  await afterTwoDays(page, {}, () => withAnswers(page, "AdminService/Status", (status) => { status.verdict.leader_id = 0; },
+    () => tileShows(page, /^unknown$/)));
+  await page.route("**/ListLosses*", (route) => route.abort());
+  await tileShows(page, /^unknown\nno answer$/);
+  await page.unrouteAll({ behavior: "wait" });
+  await tileShows(page, /^unknown/); // the cluster is new
+}
+
+async function theTileCountsOnePageAndLeadsToTheList(origin, pages) {
+  for (const [more, inNewCluster, inOldCluster] of [[3, /^at least 3$/, /^3$/], [97, /^at least 100$/, /^100$/], [1, /^100\+$/, /^100\+$/]]) {
+    await lose(origin, `batch-${more}/`, more);
+    for (const page of pages) {
+      await tileShows(page, inNewCluster);
+      await shoot(page, `tile-${more}-${page.viewportSize().width}`);
+      await afterTwoDays(page, {}, () => tileShows(page, inOldCluster));
+    }
+  }
+  for (const page of pages) {
+    await page.locator(TILE).dispatchEvent("click");
+    await sees(page, "batch-1/0", "#list");
+    await sees(page, "This list is complete for strict locks since");
+  }
+}
+
+async function theTileAsksRarelyAndByTheClockOfTheNode(page) {
+  const asked = [], began = performance.now();
+  page.on("request", (request) => { if (request.url().includes("since_unix_ms")) asked.push(new URL(request.url()).searchParams); });
+  await withAnswers(page, "Monitor", (monitor) => { monitor.now_ms = 10 * DAY_MS; }, async () => {
+    await page.reload();
+    for (const link of ["Overview", "Waits", "Overview"]) {
+      await page.getByRole("link", { name: link }).click();
+      for (let polls = 0; polls < 2; polls++) await page.waitForResponse(/Monitor/);
+    }
+    await sees(page, "100+", TILE);
+  });
+  assert.equal(`${asked[0]}`, `since_unix_ms=${9 * DAY_MS}&page_size=100`);
+  assert.ok(asked.length <= 1 + (performance.now() - began) / 30000, `${asked.length} requests`);
+}
+
+async function countingLosses(desktop, phone) {
+  const cluster = await startCluster(), origin = `http://${cluster.nodes[0].http}`;
+  try {
+    for (const page of [desktop, phone]) {
+      await page.goto(origin);
+      await theTileShowsNoZeroThatItDoesNotKnow(page);
+    }
+    console.log("ok theTileShowsNoZeroThatItDoesNotKnow");
+    await theTileCountsOnePageAndLeadsToTheList(origin, [desktop, phone]);
+    console.log("ok theTileCountsOnePageAndLeadsToTheList");
+    await phone.close();
+    await theTileAsksRarelyAndByTheClockOfTheNode(desktop);
+    console.log("ok theTileAsksRarelyAndByTheClockOfTheNode");
+    await desktop.close();
+  } finally {
+    await stopCluster(cluster);
+  }
+}
+
 // --- Signing in ---
 
 const CREDENTIAL = "Credential";
@@ -388,11 +474,11 @@ const CREDENTIAL = "Credential";
 // Starts a cluster with access rules and one held lock. Returns the credentials too.
 async function startSecured(dir) {
   const file = (name) => join(dir, name), secrets = {};
-  for (const who of ["worker", "reader", "ops"]) {
+  for (const who of ["worker", "reader", "team", "ops"]) {
     secrets[who] = execFileSync(TOOL, ["credential", who, "--add", file("credentials")], { encoding: "utf8" }).trim();
     writeFileSync(file(`${who}.secret`), secrets[who]);
   }
-  writeFileSync(file("rules"), "serial 1\nworker acquire *\nreader read *\nops all *\n");
+  writeFileSync(file("rules"), "serial 1\nworker acquire *\nreader read *\nteam read team/*\nops all *\n");
   const cluster = await startCluster({ FENCELOCK_CREDENTIALS: file("credentials"), FENCELOCK_RULES: file("rules"),
     FENCELOCK_AUDIT_LOG: file("audit"), FENCELOCK_CREDENTIAL_FILE: file("ops.secret"), FENCELOCK_ZONE: "a" });
   const origin = `http://${cluster.nodes[0].http}`;
@@ -456,6 +542,27 @@ async function anOperatorCanForceRelease(page, secured) {
   await sees(page, "Not held", "#described");
 }
 
+// An operator has just taken invoice/1.
+async function theTileFollowsTheAccessRules(page, secured) {
+  const signInAs = async (who) => {
+    await page.evaluate((credential) => sessionStorage.setItem("credential", credential), secured.secrets[who]);
+    await page.goto(`${secured.origin}/#overview`);
+  };
+  await signInAs("worker");
+  await tileShows(page, /^unknown\nneeds the right “read”$/);
+  await signInAs("reader");
+  await tileShows(page, /^at least 1$/);
+  await afterTwoDays(page, {}, async () => {
+    await page.evaluate(() => sessionStorage.setItem("credential", "revoked"));
+    await signIn(page, secured.secrets.team);
+    await sees(page, "only locks that you may read", TILE);
+    assert.equal(await text(page, `${TILE} b`), "0");
+    await shoot(page, "tile-of-a-team");
+    await page.locator(TILE).dispatchEvent("click");
+    await sees(page, "This list is complete for the strict locks that you may read since");
+  });
+}
+
 async function signingIn(desktop, phone) {
   const dir = mkdtempSync(join(tmpdir(), "fencelock-browser-")), secured = await startSecured(dir);
   try {
@@ -466,6 +573,8 @@ async function signingIn(desktop, phone) {
     }
     await anOperatorCanForceRelease(phone, secured);
     console.log("ok anOperatorCanForceRelease");
+    await theTileFollowsTheAccessRules(phone, secured);
+    console.log("ok theTileFollowsTheAccessRules");
   } finally {
     secret = "";
     await stopCluster(secured.cluster);
@@ -561,6 +670,7 @@ async function main() {
     await phone.close();
     await lostNodesAreReported(desktop, cluster, own);
     await shoot(desktop, "no-answer");
+    await countingLosses(await newDesktop(), await newPhone());
     await signingIn(await newDesktop(), await newPhone());
     console.log("ok all stories");
   } finally {

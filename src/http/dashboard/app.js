@@ -5,6 +5,7 @@ import { SPAN_S } from "./plot.js";
 import * as views from "./views.js";
 
 const EVERY_MS = 2000;
+const LOSSES_EVERY_MS = 30000; // each request makes every node search its records
 const TICK_MS = 250;
 const PAGE_SIZE = 100;
 const OLDEST = 25;
@@ -157,7 +158,7 @@ const pages = {
     const placement = isLeaderless ? null : await get("LockService/GetPlacement").catch(() => null);
     return () => {
       const width = Math.max(280, Math.min(main.clientWidth - 40, main.clientWidth >= 900 ? main.clientWidth / 2 - 60 : Infinity));
-      if (health.value) show(main, ...views.overview({ ...health.value, history: state.history, placement, waits: deadlocks.current, clients: busyClients }, act, Math.round(width)));
+      if (health.value) show(main, ...views.overview({ ...health.value, history: state.history, placement, waits: deadlocks.current, clients: busyClients, losses: recentLosses }, act, Math.round(width)));
     };
   },
   async names(query) {
@@ -228,12 +229,19 @@ async function loadBusyClients() {
   return place().page === "overview" && health.current?.monitor.is_admin ? get("AdminService/ListBusyClients") : null;
 }
 
+// By the node's clock, because the browser's may be wrong.
+async function loadRecentLosses() {
+  const asked_unix_ms = health.current.monitor.now_ms;
+  return { ...await get("AdminService/ListLosses", { since_unix_ms: asked_unix_ms - views.RECENT_MS, page_size: PAGE_SIZE }), asked_unix_ms };
+}
+
 function onAnswer(error) {
   if (error?.reason?.startsWith("CREDENTIAL_") && !state.refusal) {
     credential.forget();
     state.refusal = `Not signed in: ${error.message}.`;
     main.replaceChildren();
     content.value = null;
+    recentLosses = newRecentLosses(); // the next user may have other rights
     if (!dialog.open) signIn();
   }
   isDrawn = false;
@@ -243,10 +251,14 @@ function onAnswer(error) {
 const health = new Feed(EVERY_MS, loadHealth, onAnswer);
 const deadlocks = new Feed(2 * EVERY_MS, listWaits, onAnswer);
 const busyClients = new Feed(EVERY_MS, loadBusyClients, onAnswer);
-let content, isDrawn = false;
+const newRecentLosses = () => new Feed(LOSSES_EVERY_MS, loadRecentLosses, onAnswer);
+let content, recentLosses = newRecentLosses(), isDrawn = false;
 
 function tick() {
-  if (!document.hidden && !state.refusal) for (const feed of [health, content, deadlocks, busyClients]) feed.poll();
+  if (!document.hidden && !state.refusal) {
+    for (const feed of [health, content, deadlocks, busyClients]) feed.poll();
+    if (place().page === "overview" && health.current) recentLosses.poll();
+  }
   draw();
 }
 
