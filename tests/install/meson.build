@@ -14,6 +14,11 @@ test('monitoring', python,
     env: rig_environment,
     depends: [fencelock_tool, fencelockd],
     suite: 'install', protocol: 'exitcode', timeout: 300, priority: 25)
+test('loss_alert', python,
+    args: [files('loss_alert.py')],
+    env: rig_environment,
+    depends: [fencelock_tool, fencelockd],
+    suite: 'install', protocol: 'exitcode', timeout: 300, priority: 25)
 kubernetes_types = custom_target('kubernetes-types',
     output: 'kubernetes-types',
     input: files('kubernetes/package.json', 'kubernetes/package-lock.json'),
