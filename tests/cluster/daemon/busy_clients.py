@@ -115,6 +115,27 @@ class Runbook(Case):
         for flood in floods:
             flood.result()
 
+    def refusals_beside_a_hot_lock(self):
+        """Of one client's other locks, which it requests in between."""
+        stub = self.stub(FLOODER)
+        session = stub.create_session(600000)
+
+        def burst():
+            calls = [stub.future("Acquire", 60, session_id=session, name="hot" if i % 20 else next(NAMES))
+                     for i in range(400)]
+            reasons = [error_of(call.result)[1] for call in calls]
+            return reasons.count("RATE_LIMITED") > len(reasons) / 3 and reasons[::20]
+        return set(wait_for(burst, "the limit to slow the hot lock")) - {None}
+
+    def test_the_remedy_for_a_hot_lock_spares_the_clients_other_locks(self):
+        section = pathlib.Path(ROOT, "docs", "runbook.md").read_text().partition("## One lock is hot")[2]
+        setting, rate = re.search(r"```ini\n *(\w+ = (\d+))\n", section).groups()
+        self.start(setting, options=self.secured)
+        self.assertEqual(self.refusals_beside_a_hot_lock(), set())
+        wait_for(lambda: "name_acquires" in self.top(), "the refusals in `top`")
+        self.reload(f"client_acquires = {rate}")  # the control
+        wait_for(self.refusals_beside_a_hot_lock, "a refusal of another lock")
+
 
 class Listing(Case):
     def test_the_list_needs_the_right_admin_on_every_route(self):
