@@ -396,7 +396,8 @@ async function tileShows(page, expected) {
 
 // The answers are those of a cluster that has run for two days, with these changes.
 const afterTwoDays = (page, changes, story) => withAnswers(page, "AdminService/ListLosses",
-  (list) => Object.assign(list, { complete_since_unix_ms: Date.now() - 2 * DAY_MS }, changes), story);
+  (list) => Object.assign(list, { complete_since_unix_ms: Date.now() - 2 * DAY_MS, is_complete_from_start: false, may_expire_until_unix_ms: 0 }, changes), story);
+const recentGap = () => ({ complete_since_unix_ms: Date.now() - DAY_MS / 16 });
 
 async function lose(origin, prefix, n) {
   const session_id = await open(origin, "worker");
@@ -407,23 +408,24 @@ async function lose(origin, prefix, n) {
 async function theTileShowsNoZeroThatItDoesNotKnow(page) {
   await afterTwoDays(page, {}, () => tileShows(page, /^0$/));
   await afterTwoDays(page, { other_homes: ["us"] }, () => tileShows(page, /^0\nonly cluster dev$/));
-  await afterTwoDays(page, { complete_since_unix_ms: Date.now() - DAY_MS / 16 }, () => tileShows(page, /^unknown\nnone in the last 1 h \d+ min$/));
+  await afterTwoDays(page, recentGap(), () => tileShows(page, /^unknown\nnone in the last 1 h \d+ min$/));
+  await afterTwoDays(page, { ...recentGap(), is_complete_from_start: true }, () => tileShows(page, /^0\nthe cluster is 1 h \d+ min old$/));
+  await afterTwoDays(page, { may_expire_until_unix_ms: Date.now() + DAY_MS }, () => tileShows(page, /^unknown\nsessions may still expire$/));
   await afterTwoDays(page, { complete_since_unix_ms: 0 }, () => tileShows(page, /^unknown$/));
   await afterTwoDays(page, {}, () => withAnswers(page, "AdminService/Status", (status) => { status.verdict.leader_id = 0; },
     () => tileShows(page, /^unknown$/)));
   await page.route("**/ListLosses*", (route) => route.abort());
   await tileShows(page, /^unknown\nno answer$/);
   await page.unrouteAll({ behavior: "wait" });
-  await tileShows(page, /^unknown/); // the cluster is new
 }
 
 async function theTileCountsOnePageAndLeadsToTheList(origin, pages) {
-  for (const [more, inNewCluster, inOldCluster] of [[3, /^at least 3$/, /^3$/], [97, /^at least 100$/, /^100$/], [1, /^100\+$/, /^100\+$/]]) {
+  for (const [more, withGap, withoutGap] of [[3, /^≥ 3$/, /^3$/], [97, /^≥ 100$/, /^100$/], [1, /^100\+$/, /^100\+$/]]) {
     await lose(origin, `batch-${more}/`, more);
     for (const page of pages) {
-      await tileShows(page, inNewCluster);
+      await afterTwoDays(page, recentGap(), () => tileShows(page, withGap));
       await shoot(page, `tile-${more}-${page.viewportSize().width}`);
-      await afterTwoDays(page, {}, () => tileShows(page, inOldCluster));
+      await afterTwoDays(page, {}, () => tileShows(page, withoutGap));
     }
   }
   for (const page of pages) {
@@ -431,6 +433,16 @@ async function theTileCountsOnePageAndLeadsToTheList(origin, pages) {
     await sees(page, "batch-1/0", "#list");
     await sees(page, "This list is complete for strict locks since");
   }
+}
+
+async function theListSaysWhatItLacks(page) {
+  const at = Date.UTC(2027, 0, 2, 1);
+  await afterTwoDays(page, { omitted_unix_ms: at, may_expire_until_unix_ms: at + 20000 }, async () => {
+    await sees(page, "At 2027-01-02 02:00:00 +01:00, a session lost more than 2,000 locks.");
+    assert.match(await text(page), /may still expire until 2027-01-02 02:00:20 \+01:00.*Earlier losses may be missing/s);
+    await shoot(page, "lost-with-gaps");
+  });
+  await afterTwoDays(page, { is_complete_from_start: true }, () => until(async () => !/may (still|be)/.test(await text(page)), "a list without gaps"));
 }
 
 async function theTileAsksRarelyAndByTheClockOfTheNode(page) {
@@ -459,6 +471,8 @@ async function countingLosses(desktop, phone) {
     await theTileCountsOnePageAndLeadsToTheList(origin, [desktop, phone]);
     console.log("ok theTileCountsOnePageAndLeadsToTheList");
     await phone.close();
+    await theListSaysWhatItLacks(desktop);
+    console.log("ok theListSaysWhatItLacks");
     await theTileAsksRarelyAndByTheClockOfTheNode(desktop);
     console.log("ok theTileAsksRarelyAndByTheClockOfTheNode");
     await desktop.close();
@@ -551,8 +565,8 @@ async function theTileFollowsTheAccessRules(page, secured) {
   await signInAs("worker");
   await tileShows(page, /^unknown\nneeds the right “read”$/);
   await signInAs("reader");
-  await tileShows(page, /^at least 1$/);
   await afterTwoDays(page, {}, async () => {
+    await tileShows(page, /^1$/);
     await page.evaluate(() => sessionStorage.setItem("credential", "revoked"));
     await signIn(page, secured.secrets.team);
     await sees(page, "only locks that you may read", TILE);

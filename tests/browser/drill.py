@@ -236,7 +236,7 @@ class RecentPast(Rig):
         session, _ = self.hold("settler", "invoice/1")
         self.bed.lock(1).EndSession(session_id=session, by="ada", reason="drained")
         self.open(1)
-        self.sees("recent-losses", main=r"Lost in 24 hours\s+at least 1\s")
+        self.sees("recent-losses", main=r"Lost in 24 hours\s+(≥ )?1\s")
         up = r"(follower|leader)", r"[\d.]+ (m?s|min)"
         for node, row in (1, up), (2, up), (3, (up[0], "–")):
             self.sees("nodes", main=self.node_row(node, *row))
