@@ -126,9 +126,15 @@ int fl_gateway__send_packed(struct fl_rpc_call *call, struct fl_str packed); /* 
 bool fl_gateway__read(struct fl_gateway *gateway, const ProtobufCMessage *message, bool in_stream,
                       struct fl_request *request, struct fl_outcome *outcome);
 /* Whether to send the request to a node: checks the caller, the tier of the name, and rate limits.
- * False: `outcome` has the error. */
+ * `charge` must be empty, and needs fl_charge_deinit(). False: `outcome` has the error, and
+ * `charge` is still empty. */
 bool fl_gateway__admit(struct fl_gateway *gateway, const struct fl_caller *caller,
-                       const struct fl_request *request, struct fl_outcome *outcome);
+                       const struct fl_request *request, struct fl_charge *charge,
+                       struct fl_outcome *outcome);
+/* Call with the result of an admitted request. Refunds the charge if that result does not count for
+ * the rate limits, and empties it in any case. */
+void fl_gateway__settle(struct fl_gateway *gateway, struct fl_charge *charge,
+                        enum fl_routed_result how, const struct fl_reply *reply);
 /* For a request that is not sent to a node: counts it in the metrics, and for its client. */
 void fl_gateway__count_refusal(struct fl_gateway *gateway, const struct fl_caller *caller,
                                const struct fl_request *request, const struct fl_outcome *outcome);

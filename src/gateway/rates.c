@@ -16,6 +16,11 @@ struct bucket {
     uint64_t filled_ms;      /* when it was last filled */
 };
 
+struct fl_charge_item {
+    uint64_t hash; /* of the bucket, which may have been replaced since */
+    unsigned n;
+};
+
 struct fl_rates {
     struct fl_rates_config config;
     struct fl_identity_rate *identities; /* owned; `config` points to them */
@@ -115,14 +120,15 @@ enum fl_rate_kind fl_rates_kind_of(const struct fl_rates *rates, struct fl_str i
     return own_rate(rates, identity) != NULL ? FL_RATE_IDENTITY : FL_RATE_CLIENT;
 }
 
-uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
-                       struct fl_str who)
+static void charge_add(struct fl_charge *charge, uint64_t hash, unsigned n)
 {
-    return fl_rates_take_many(rates, now_ms, kind, who, 1);
+    if (charge->n % 2 == 0) /* most requests have two items: their client and their name */
+        charge->items = fl_xrealloc(charge->items, (charge->n + 2) * sizeof *charge->items);
+    charge->items[charge->n++] = (struct fl_charge_item){hash, n};
 }
 
-uint32_t fl_rates_take_many(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
-                            struct fl_str who, unsigned n)
+uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
+                       struct fl_str who, unsigned n, struct fl_charge *charge)
 {
     const struct fl_identity_rate *own = kind == FL_RATE_IDENTITY ? own_rate(rates, who) : NULL;
     int64_t rate = own != NULL ? own->per_s : rates->config.per_s[kind];
@@ -136,7 +142,7 @@ uint32_t fl_rates_take_many(struct fl_rates *rates, uint64_t now_ms, enum fl_rat
                        fl_hash_mix64(fl_hash_siphash(rates->key, who.data, who.len) + kind), full);
     passed_ms = now_ms - bucket->filled_ms;
     bucket->filled_ms = now_ms;
-    /* A bucket is overfull after its rate was lowered. */
+    /* A bucket is overfull after a refund, or after its rate was lowered. */
     if (bucket->millis > full || passed_ms > (uint64_t)((full - bucket->millis) / rate))
         bucket->millis = full;
     else
@@ -144,5 +150,25 @@ uint32_t fl_rates_take_many(struct fl_rates *rates, uint64_t now_ms, enum fl_rat
     if (bucket->millis < 1000)
         return (uint32_t)((1000 - bucket->millis + rate - 1) / rate);
     bucket->millis -= 1000 * (int64_t)n;
+    charge_add(charge, bucket->hash, n);
     return 0;
+}
+
+/* This may overfill a bucket, which its next take corrects. */
+void fl_rates_refund(struct fl_rates *rates, struct fl_charge *charge)
+{
+    for (unsigned i = 0; i < charge->n; i++) {
+        const struct fl_charge_item *item = &charge->items[i];
+        struct bucket *bucket = fl_map_find(&rates->buckets, item->hash, has_hash, &item->hash);
+
+        if (bucket != NULL)
+            bucket->millis += 1000 * (int64_t)item->n;
+    }
+    fl_charge_deinit(charge);
+}
+
+void fl_charge_deinit(struct fl_charge *charge)
+{
+    free(charge->items);
+    *charge = (struct fl_charge){0};
 }

@@ -39,6 +39,12 @@ struct fl_rates_config {
     size_t n_identities;
 };
 
+/* What one request has taken from the buckets. All 0: nothing. */
+struct fl_charge {
+    struct fl_charge_item *items; /* owned */
+    unsigned n;
+};
+
 /* Searches a list in byte order. NULL: not found. */
 const struct fl_identity_rate *fl_identity_rate_find(const struct fl_identity_rate *list, size_t n,
                                                      struct fl_str identity);
@@ -52,11 +58,13 @@ void fl_rates_free(struct fl_rates *rates);
 bool fl_rates_are_on(const struct fl_rates *rates, enum fl_rate_kind kind);
 /* The rate that limits this caller's acquires: FL_RATE_IDENTITY or FL_RATE_CLIENT. */
 enum fl_rate_kind fl_rates_kind_of(const struct fl_rates *rates, struct fl_str identity);
-/* Returns 0: allowed, and counted. Otherwise refused: retry after this time in ms. */
+/* Returns 0: allowed, and `n` is counted and noted in `charge`. Otherwise refused: retry after this
+ * time in ms. Needs room for one, and may overdraw: a set can be larger than the burst. */
 uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
-                       struct fl_str who);
-/* Needs room for one, and may overdraw: a set can be larger than the burst. */
-uint32_t fl_rates_take_many(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
-                            struct fl_str who, unsigned n);
+                       struct fl_str who, unsigned n, struct fl_charge *charge);
+/* Returns all of the charge to its buckets, and empties it. */
+void fl_rates_refund(struct fl_rates *rates, struct fl_charge *charge);
+/* Empties the charge, which then stays counted. */
+void fl_charge_deinit(struct fl_charge *charge);
 
 #endif

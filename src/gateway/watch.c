@@ -22,6 +22,7 @@ struct fl_watch {
     const struct fl_watch_sink *sink;
     void *ctx;
     struct fl_routed_request routed;
+    struct fl_charge charge;
     char *name; /* owned; NULL: no request yet */
     bool is_prefix, is_ended;
     bool is_caught_up;       /* the present node has sent CAUGHT_UP */
@@ -114,6 +115,7 @@ static void on_done(struct fl_routed_request *routed, enum fl_routed_result how,
     struct fl_watch *watch = FL_CONTAINER_OF(routed, struct fl_watch, routed);
     struct fl_outcome outcome;
 
+    fl_gateway__settle(watch->gateway, &watch->charge, how, reply);
     if (can_continue(watch, how, reply)) {
         /* After a change of the access rules, the node may omit some names below a prefix: better
          * send some changes again than skip one. */
@@ -236,7 +238,7 @@ void fl_watch_begin(struct fl_watch *watch, const Fencelock__V1__WatchRequest *m
 
     watch->base.caller = fl_caller_copy(caller);
     if (!fl_gateway__read(watch->gateway, &message->base, false, &request, &outcome) ||
-        !fl_gateway__admit(watch->gateway, caller, &request, &outcome)) {
+        !fl_gateway__admit(watch->gateway, caller, &request, &watch->charge, &outcome)) {
         fl_gateway__count_refusal(watch->gateway, caller, &request, &outcome);
         watch_finish(watch, &outcome.status);
         return;
@@ -273,6 +275,7 @@ void fl_watch_free(struct fl_watch *watch)
     fl_list_remove(&watch->base.in_gateway);
     watch->gateway->n_watches--;
     fl_caller_deinit(&watch->base.caller);
+    fl_charge_deinit(&watch->charge);
     free(watch->name);
     free(watch);
 }

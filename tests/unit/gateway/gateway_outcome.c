@@ -535,7 +535,17 @@ TEST(strings_with_zero_bytes_or_bad_utf8_are_refused_with_their_field)
     fl_arena_deinit(&arena);
 }
 
-/* --- Rate rates --- */
+/* --- Rate limits --- */
+
+static uint32_t take_one(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
+                         struct fl_str who)
+{
+    struct fl_charge charge = {0};
+    uint32_t retry_ms = fl_rates_take(rates, now_ms, kind, who, 1, &charge);
+
+    fl_charge_deinit(&charge);
+    return retry_ms;
+}
 
 TEST(a_rate_limit_allows_a_burst_then_says_when_to_retry)
 {
@@ -546,14 +556,31 @@ TEST(a_rate_limit_allows_a_burst_then_says_when_to_retry)
     uint64_t now_ms = 5000;
 
     for (unsigned i = 0; i < 10 * FL_RATES_BURST_S; i++)
-        assert_int_equal(fl_rates_take(rates, now_ms, FL_RATE_CLIENT, FL_STR("a")), 0);
-    retry_ms = fl_rates_take(rates, now_ms, FL_RATE_CLIENT, FL_STR("a"));
+        assert_int_equal(take_one(rates, now_ms, FL_RATE_CLIENT, FL_STR("a")), 0);
+    retry_ms = take_one(rates, now_ms, FL_RATE_CLIENT, FL_STR("a"));
     assert_int_equal(retry_ms, 100);
-    assert_int_equal(fl_rates_take(rates, now_ms, FL_RATE_CLIENT, FL_STR("b")), 0);
-    assert_int_equal(fl_rates_take(rates, now_ms, FL_RATE_NAME, FL_STR("a")), 0);
+    assert_int_equal(take_one(rates, now_ms, FL_RATE_CLIENT, FL_STR("b")), 0);
+    assert_int_equal(take_one(rates, now_ms, FL_RATE_NAME, FL_STR("a")), 0);
     now_ms += retry_ms;
-    assert_int_equal(fl_rates_take(rates, now_ms, FL_RATE_CLIENT, FL_STR("a")), 0);
-    assert_int_not_equal(fl_rates_take(rates, now_ms, FL_RATE_CLIENT, FL_STR("a")), 0);
+    assert_int_equal(take_one(rates, now_ms, FL_RATE_CLIENT, FL_STR("a")), 0);
+    assert_int_not_equal(take_one(rates, now_ms, FL_RATE_CLIENT, FL_STR("a")), 0);
+    fl_rates_free(rates);
+}
+
+TEST(a_late_refund_does_not_raise_the_burst)
+{
+    static const uint64_t key[2] = {1, 2};
+    struct fl_rates_config config = {.per_s = {[FL_RATE_CLIENT] = 1}};
+    struct fl_rates *rates = fl_rates_new(&config, key);
+    struct fl_charge charge = {0};
+    unsigned n = 1;
+
+    assert_int_equal(fl_rates_take(rates, 0, FL_RATE_CLIENT, FL_STR("a"), 10, &charge), 0);
+    assert_int_equal(take_one(rates, 60000, FL_RATE_CLIENT, FL_STR("a")), 0);
+    fl_rates_refund(rates, &charge);
+    while (take_one(rates, 60000, FL_RATE_CLIENT, FL_STR("a")) == 0)
+        n++;
+    assert_int_equal(n, 1 + FL_RATES_BURST_S);
     fl_rates_free(rates);
 }
 
@@ -564,12 +591,12 @@ TEST(buckets_of_many_clients_have_limited_memory)
     struct fl_rates *rates = fl_rates_new(&config, key);
 
     for (unsigned i = 0; i < FL_RATES_BURST_S; i++)
-        fl_rates_take(rates, 1, FL_RATE_NAME, FL_STR("first"));
-    assert_int_not_equal(fl_rates_take(rates, 1, FL_RATE_NAME, FL_STR("first")), 0);
+        take_one(rates, 1, FL_RATE_NAME, FL_STR("first"));
+    assert_int_not_equal(take_one(rates, 1, FL_RATE_NAME, FL_STR("first")), 0);
     for (uint32_t i = 0; i < FL_RATES_BUCKETS_MAX; i++)
-        fl_rates_take(rates, 1, FL_RATE_NAME, (struct fl_str){(char *)&i, sizeof i});
+        take_one(rates, 1, FL_RATE_NAME, (struct fl_str){(char *)&i, sizeof i});
     /* It made room. */
-    assert_int_equal(fl_rates_take(rates, 1, FL_RATE_NAME, FL_STR("first")), 0);
+    assert_int_equal(take_one(rates, 1, FL_RATE_NAME, FL_STR("first")), 0);
     fl_rates_free(rates);
 }
 

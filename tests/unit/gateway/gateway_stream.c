@@ -270,6 +270,22 @@ TEST_WITH(a_rate_limit_refuses_acquires_and_lets_heartbeats_and_releases_pass, s
     assert_int_equal(rig_count(rig, FL_REQ_RELEASE), 1);
 }
 
+TEST_WITH(an_acquire_of_a_moving_name_costs_no_rate, struct rig *rig)
+{
+    struct fl_rpc_call *call;
+
+    rig_restart(rig, &(struct fl_gateway_config){
+                         .rates.per_s = {[FL_RATE_CLIENT] = 1, [FL_RATE_NAME] = 1}});
+    call = opened(rig, NULL);
+    for (unsigned i = 0; i < 10; i++) {
+        say_acquire(call, 1, "invoice/1");
+        assert_false(call_has_message(call));
+        rig_reply(rig, rig_last(rig, FL_REQ_ACQUIRE),
+                  (struct fl_reply){.answer = FL_ANS_NAME_MOVING});
+        assert_string_equal(hear(call, HEARS(ERROR))->error->reason, "NAME_MOVING");
+    }
+}
+
 TEST_WITH(a_cancel_after_the_grant_has_no_effect, struct rig *rig)
 {
     const struct rig_request *acquire;
