@@ -172,7 +172,8 @@ void fl_node__process_held(struct fl_node *node)
 
 /* --- New access rules, and a new placement table --- */
 
-/* Watches were authorized only at their start, and for the homes of that time. So they end now. */
+/* Watches were authorized only at their start, and for the homes of that time. So new rules end all
+ * of them, and a new table ends those whose names have moved. */
 void fl_node__changes_check(struct fl_node *node)
 {
     const struct fl_placement *table = fl_machine_placement(node->machine);
@@ -196,8 +197,13 @@ void fl_node__changes_check(struct fl_node *node)
         if (has_new_table)
             fl_node__push_placement(node, link);
     }
-    if (fl_tenure_update(&node->tenure, node->machine, node->now_ms) || has_new_rules)
+    if (has_new_rules)
         fl_node__watches_end_by_change(node);
+    if (table != NULL &&
+        fl_tenure_update(&node->tenure, fl_machine_placement_text(node->machine),
+                         (struct fl_tenure_start){fl_machine_index(node->machine), node->now_ms,
+                                                  fl_machine_now_ms(node->machine)}))
+        fl_node__watches_end_moved(node);
 }
 
 /* --- Overload: which requests to accept. Accepted requests wait for a limited time, and the others

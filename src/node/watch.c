@@ -525,18 +525,35 @@ static bool send_due(struct fl_node *node, struct watch *watch, struct watch_chu
     return false;
 }
 
+static void outdate_watch(struct fl_node *node, struct watch *watch)
+{
+    watch->is_outdated = true;
+    if (!watch->is_waiting)
+        return;
+    watch_detach(node, watch);
+    fl_list_append(&node->watches.due, &watch->in_place);
+}
+
 void fl_node__watches_end_by_change(struct fl_node *node)
 {
     size_t cursor = 0;
     struct watch *watch;
 
-    while ((watch = fl_map_next(&node->watches.by_tag, &cursor)) != NULL) {
-        watch->is_outdated = true;
-        if (!watch->is_waiting)
-            continue;
-        watch_detach(node, watch);
-        fl_list_append(&node->watches.due, &watch->in_place);
-    }
+    while ((watch = fl_map_next(&node->watches.by_tag, &cursor)) != NULL)
+        outdate_watch(node, watch);
+}
+
+/* A gateway could not resume all other watches: some are still listing their holders, and some have
+ * been quiet for longer than the ring reaches. */
+void fl_node__watches_end_moved(struct fl_node *node)
+{
+    uint64_t index = fl_machine_index(node->machine);
+    size_t cursor = 0;
+    struct watch *watch;
+
+    while ((watch = fl_map_next(&node->watches.by_tag, &cursor)) != NULL)
+        if (fl_tenure_start(&node->tenure, watch->name, watch->is_prefix).index == index)
+            outdate_watch(node, watch);
 }
 
 void fl_node__watches_serve(struct fl_node *node)

@@ -763,6 +763,14 @@ bool fl_placement_is_same(const struct fl_placement *old_table, const struct fl_
     return is_same;
 }
 
+bool fl_placement_has_same_line(const struct fl_placement *a, const struct fl_placement *b,
+                                struct fl_str prefix)
+{
+    const struct comparison c = {.old_table = a, .new_table = b};
+
+    return is_same_split(&c, match(&a->now.prefixes, prefix), match(&b->now.prefixes, prefix));
+}
+
 bool fl_placement_has_same_prefixes(const struct fl_placement *a, const struct fl_placement *b)
 {
     return fl_placement_is_same(a, &(struct fl_homes){.prefixes = a->now.prefixes}, b,

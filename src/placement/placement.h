@@ -134,6 +134,10 @@ void fl_placement_compare(const struct fl_placement *old_table, const struct fl_
                           fl_placement_visitor visit, void *ctx);
 bool fl_placement_is_same(const struct fl_placement *old_table, const struct fl_homes *old_homes,
                           const struct fl_placement *new_table, const struct fl_homes *new_homes);
+/* Whether both tables give the same homes to the names with this prefix that have no line of a
+ * longer prefix, and no exact line. */
+bool fl_placement_has_same_line(const struct fl_placement *a, const struct fl_placement *b,
+                                struct fl_str prefix);
 /* Ignores exact names: they stayed because they were in use, and no operator wants them. */
 bool fl_placement_has_same_prefixes(const struct fl_placement *a, const struct fl_placement *b);
 /* The clusters of the old table that have another ID in the new one. */

@@ -801,6 +801,76 @@ static void place(struct rig *rig, const char *version_and_lines)
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
 }
 
+static uint64_t watch_from(struct rig *rig, const char *name, bool is_prefix, uint64_t index)
+{
+    uint64_t tag = rig_ask(rig, 1,
+                           (struct fl_request){.type = FL_REQ_WATCH,
+                                               .name = fl_str_from(name),
+                                               .is_prefix = is_prefix,
+                                               .watch.from_index = index});
+
+    rig_settle(rig);
+    assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
+    return tag;
+}
+
+static bool has_ended(const struct rig *rig, uint64_t watch)
+{
+    const struct rig_frame *end;
+
+    for (size_t i = 0; (end = rig_push(rig, FL_PUSH_WATCH_END, i)) != NULL; i++)
+        if (end->push.watch.tag == watch)
+            return true;
+    return false;
+}
+
+/* job/ goes to us and comes back, so that its names end at their first home. */
+static void move_jobs_back_and_forth(struct rig *rig, unsigned n_moves)
+{
+    static const char *const homes[] = {"eu", "us"};
+    char lines[200];
+
+    for (unsigned i = 0; i < n_moves; i++) {
+        snprintf(lines, sizeof lines,
+                 "version %u\nprefix * eu\nprefix job/ %s\nnext prefix * eu\nnext prefix job/ %s\n",
+                 2 + 2 * i, homes[i % 2], homes[1 - i % 2]);
+        place(rig, lines);
+        snprintf(lines, sizeof lines, "version %u\nprefix * eu\nprefix job/ %s\n", 3 + 2 * i,
+                 homes[1 - i % 2]);
+        place(rig, lines);
+    }
+}
+
+TEST_WITH(a_move_ends_only_the_watches_of_its_names, struct rig *rig)
+{
+    uint64_t name, prefix, everything, other_name, other_prefix;
+
+    fl_node_set_instance(rig->node, 0xe1);
+    place(rig, "version 1\nprefix * eu\n");
+    name = watch_from(rig, "job/1", false, 0);
+    prefix = watch_from(rig, "job/a/", true, 0);
+    everything = watch_from(rig, "", true, 0);
+    other_name = watch_from(rig, "backup", false, 0);
+    other_prefix = watch_from(rig, "report/", true, 0);
+    move_jobs_back_and_forth(rig, 1);
+    assert_true(has_ended(rig, name) && has_ended(rig, prefix) && has_ended(rig, everything));
+    assert_false(has_ended(rig, other_name) || has_ended(rig, other_prefix));
+}
+
+TEST_WITH(after_many_moves_only_the_watches_of_other_names_resume, struct rig *rig)
+{
+    uint64_t index;
+
+    fl_node_set_instance(rig->node, 0xe1);
+    place(rig, "version 1\nprefix * eu\n");
+    index = rig->applied;
+    move_jobs_back_and_forth(rig, 40);
+    assert_true(has_ended(rig, watch_from(rig, "job/1", false, index)));
+    assert_true(has_ended(rig, watch_from(rig, "", true, index)));
+    assert_false(has_ended(rig, watch_from(rig, "backup", false, index)));
+    assert_false(has_ended(rig, watch_from(rig, "report/", true, index)));
+}
+
 TEST_WITH(used_names_of_all_moving_prefixes_are_listed, struct rig *rig)
 {
     static const char *const prefixes[] = {"a/", "c/"};
