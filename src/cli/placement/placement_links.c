@@ -1,6 +1,7 @@
 #include "cli/placement/placement_links.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -262,15 +263,31 @@ static int fail(const struct fl_error_info *error, char *why)
     return strcmp(error->reason, "OLD_PLACEMENT") == 0 ? FL_E_STALE : error->code;
 }
 
+/* A busy move reads the table more often than `client_queries` may allow, and a command that gave
+ * up would leave its move open. */
+bool cli_links_await_rate(const struct cli_links *links, uint64_t began_ms,
+                          const struct fl_error_info *error)
+{
+    if (strcmp(error->reason, "RATE_LIMITED") != 0 ||
+        fl_boot_ms() - began_ms >= links->common->timeout_ms)
+        return false;
+    (void)poll(NULL, 0, (int)error->retry_after_ms + 1);
+    return true;
+}
+
 static int get(void *ctx, const struct fl_placed_cluster *cluster,
                struct fl_placement_copy *ret_copy, char *why)
 {
     struct fl_placement_info *info;
     struct fl_error_info error;
     struct fl_client *client = cli_links_client(ctx, cluster, &error);
+    uint64_t began_ms = fl_boot_ms();
 
-    if (client == NULL || fl_placement_get(client, &info, &error) < 0)
+    if (client == NULL)
         return fail(&error, why);
+    while (fl_placement_get(client, &info, &error) < 0)
+        if (!cli_links_await_rate(ctx, began_ms, &error))
+            return fail(&error, why);
     fl_buf_put(&ret_copy->table, info->table, strlen(info->table));
     ret_copy->instance = strtoull(info->cluster_id, NULL, 16);
     ret_copy->restored_from = strtoull(fl_placement_restored_from(info), NULL, 16);
@@ -299,10 +316,14 @@ static int check_large(void *ctx, const struct fl_placed_cluster *cluster, char 
 {
     struct fl_error_info error;
     struct fl_client *client = cli_links_client(ctx, cluster, &error);
+    uint64_t began_ms = fl_boot_ms();
     bool is_supported;
 
-    if (client == NULL || fl_cluster_supports(client, "large_placement", &is_supported, &error) < 0)
+    if (client == NULL)
         return fail(&error, why);
+    while (fl_cluster_supports(client, "large_placement", &is_supported, &error) < 0)
+        if (!cli_links_await_rate(ctx, began_ms, &error))
+            return fail(&error, why);
     if (is_supported)
         return FL_OK;
     snprintf(why, 256,

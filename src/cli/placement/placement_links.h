@@ -18,6 +18,10 @@ extern const struct fl_placement_ops cli_placement_ops;
 /* Borrowed from the links. NULL: see the error. */
 struct fl_client *cli_links_client(struct cli_links *links, const struct fl_placed_cluster *cluster,
                                    struct fl_error_info *error);
+/* Call after a query failed that was first sent at `began_ms`, by fl_boot_ms(). True: a rate limit
+ * refused it, and has room now, so send it again. False: another error, or the timeout is over. */
+bool cli_links_await_rate(const struct cli_links *links, uint64_t began_ms,
+                          const struct fl_error_info *error);
 void cli_links_deinit(struct cli_links *links);
 
 #endif

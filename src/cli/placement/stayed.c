@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/clock.h"
 #include "cli/placement/placement_links.h"
 
 /* Each name costs a request, and a line on the operator's screen. */
@@ -41,6 +42,22 @@ static void add_users(json_t *row, const struct fl_description *lock)
                         json_string(oldest != NULL ? fl_hold_kind_name(oldest->kind) : "idle"));
 }
 
+/* A stale read, because any other would wait while somebody else has a move open. NULL: see the
+ * error. */
+static struct fl_description *describe_stayed(const struct cli_links *links,
+                                              struct fl_client *client, const char *name,
+                                              struct fl_error_info *error)
+{
+    uint64_t began_ms = fl_boot_ms();
+    struct fl_description *lock;
+
+    while (fl_describe(client, name, true, 0, &lock, error) < 0)
+        if (!cli_links_await_rate(links, began_ms, error))
+            return NULL;
+    error->code = FL_OK;
+    return lock;
+}
+
 static void add_row(void *ctx, struct fl_str name, unsigned home)
 {
     struct survey *survey = ctx;
@@ -57,9 +74,10 @@ static void add_row(void *ctx, struct fl_str name, unsigned home)
     if (row == NULL) /* not UTF-8, so no lock has this name */
         return;
     client = error->code == FL_OK ? cli_links_client(&survey->links, cluster, error) : NULL;
-    /* A stale read, because any other would wait while somebody else has a move open. */
-    if (client != NULL && fl_describe(client, json_string_value(json_object_get(row, "name")), true,
-                                      0, &lock, error) == FL_OK)
+    if (client != NULL)
+        lock = describe_stayed(&survey->links, client,
+                               json_string_value(json_object_get(row, "name")), error);
+    if (lock != NULL)
         add_users(row, lock);
     else
         json_object_set_new(row, "error", json_sprintf("holder unknown: %s", error->message));
