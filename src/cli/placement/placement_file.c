@@ -13,8 +13,8 @@
 #include "base/words.h"
 #include "placement/moves/driver.h"
 
-/* A comment, so that every release can read the file. */
-#define CHECKSUM_LABEL "# checksum "
+/* It stands in a comment, so that every release can read the file. */
+#define CHECKSUM_WORD "checksum"
 
 /* The kinds before CLUSTER have one line each. */
 enum line_kind { TABLE, VERSION, FLOOR, COORDINATOR, CLUSTER, PREFIX, NAME, N_KINDS };
@@ -174,16 +174,32 @@ int cli_placement_file_read(struct fl_str content, bool has_tls, struct fl_warni
     return r;
 }
 
+/* The digits of a checksum, if one follows this '#'. Reads no further than the next '#'. */
+static struct fl_str checksum_after(const char *comment)
+{
+    static const char spaces[] = " \t\n\v\f\r";
+    const char *at = comment + 1 + strspn(comment + 1, spaces);
+
+    if (strncmp(at, CHECKSUM_WORD, strlen(CHECKSUM_WORD)) != 0)
+        return FL_STR("");
+    at += strlen(CHECKSUM_WORD);
+    at += strspn(at, spaces);
+    return (struct fl_str){at, strspn(at, "0123456789")};
+}
+
 uint64_t cli_placement_file_checksum(struct fl_str content)
 {
-    char *text = memcpy(fl_xcalloc(content.len + 1, 1), content.data, content.len), digits[21] = "";
-    const char *comment = strchr(text, '#');
+    char *text = memcpy(fl_xcalloc(content.len + 1, 1), content.data, content.len);
+    struct fl_str digits = FL_STR("");
     uint64_t checksum;
 
-    while (comment != NULL && sscanf(comment, CHECKSUM_LABEL "%20[0-9]", digits) != 1)
-        comment = strchr(comment + 1, '#');
+    for (const char *at = text; *at != '\0' && digits.len == 0; at++)
+        if (*at == '#')
+            digits = checksum_after(at);
+    if (!fl_str_to_number(digits, UINT64_MAX, &checksum))
+        checksum = 0;
     free(text);
-    return fl_str_to_number(fl_str_from(digits), UINT64_MAX, &checksum) ? checksum : 0;
+    return checksum;
 }
 
 static const char *write_line(void *file, const struct fl_word *words, size_t n)
@@ -206,6 +222,6 @@ void cli_placement_file_write(const struct fl_placement *table, struct fl_buf *f
     fl_placement_write(table, &stored);
     FL_REQUIRE(fl_words_each_line((char *)stored.data, stored.len, write_line, file, why) == FL_OK);
     if (table->now.names.n != 0)
-        fl_buf_printf(file, CHECKSUM_LABEL "%" PRIu64 "\n", fl_placement_checksum(table));
+        fl_buf_printf(file, "# " CHECKSUM_WORD " %" PRIu64 "\n", fl_placement_checksum(table));
     fl_buf_deinit(&stored);
 }

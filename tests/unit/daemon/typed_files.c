@@ -442,3 +442,35 @@ TEST(a_stored_table_survives_show_and_apply)
     fl_buf_deinit(&shown);
     free(table);
 }
+
+TEST(the_checksum_of_a_table_is_the_first_comment_that_has_one)
+{
+    static const struct {
+        const char *file;
+        uint64_t checksum;
+    } cases[] = {
+        {"version 1\n# checksum 17\n", 17},
+        {"## note\r\n#checksum\t17\r\n# checksum 19\r\n", 17},
+        {"# checksum follows\n# checksum 18446744073709551615", UINT64_MAX},
+        {"# checksum 18446744073709551616", 0},
+        {"# no checksum 17\nchecksum 17\n# checksum", 0},
+        {"#", 0},
+    };
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(cases); i++)
+        assert_int_equal(cli_placement_file_checksum(fl_str_from(cases[i].file)),
+                         cases[i].checksum);
+}
+
+/* A search that reads the rest of the file for each '#' needs an hour for this. */
+TEST(the_checksum_is_found_after_millions_of_comment_signs)
+{
+    enum { N_SIGNS = 16 << 20 };
+    struct fl_buf file = FL_BUF_INIT;
+
+    memset(fl_buf_reserve(&file, N_SIGNS), '#', N_SIGNS);
+    fl_buf_commit(&file, N_SIGNS);
+    fl_buf_printf(&file, "\n# checksum 17\n");
+    assert_int_equal(cli_placement_file_checksum(fl_buf_str(&file)), 17);
+    fl_buf_deinit(&file);
+}
