@@ -349,6 +349,7 @@ static int print_departure(struct node_command *o, int r, uint64_t node_id, cons
                 "fencelock node: now update each list that names node %" PRIu64 ":\n"
                 "  - the clients' endpoints or their DNS name: clients do not discover nodes\n"
                 "  - `peer` on every node and separate gateway\n"
+                "  - with several clusters, this cluster's endpoints in the placement table\n"
                 "  - load balancers, and the targets of your monitoring\n",
                 node_id);
     return code;

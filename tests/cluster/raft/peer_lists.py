@@ -36,7 +36,7 @@ class Warnings(unittest.TestCase):
         self.assertNotIn("is not a member", gateway.log())
         done = bed.replace(2)
         self.assertEqual(done.stdout, "node 4 has replaced the old node\n")
-        self.assertRegex(done.stderr, "(?s)names node 2.*endpoints.*`peer`.*balancers")
+        self.assertRegex(done.stderr, "(?s)names node 2.*endpoints.*`peer`.*placement table.*balancers")
         gateway.await_log("`peer` names a node that is not a member")
         bed.replace(3)
         await_grant(bed, self.enterContext(bed.gateway()).grpc)
