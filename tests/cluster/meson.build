@@ -81,6 +81,7 @@ cluster_tests = {
     'cli/stalled_output': [20],
     'cli/systemd': [15],
     'cli/terminal': [15],
+    'cli/timers': [1],
     'cli/top': [10],
     'client/host_processes': [30, [fencelock_lib, host_process, plugin_host]],
     'daemon/busy_clients': [15],
