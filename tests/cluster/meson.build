@@ -175,6 +175,7 @@ endforeach
 
 # In these, many TLS handshakes or thousands of kills must be over before a lease ends.
 need_idle_machine = ['certificate_rotation', 'endings_of_crowds', 'small_servers']
+need_idle_machine += 'neighbours_long' # its crowds must be fast enough to reach their rates
 need_idle_machine += 'drain_warnings' # it must connect within a quarter of a second
 
 # With a command of their own: that command, its seconds, what else it needs, and more suites.
@@ -186,6 +187,8 @@ foreach name, spec : {
     'placement_procedures_long': [files('placement/placement_procedures.py'), 300, [], 'long'],
     'busy_moves': [[files('placement/busy_moves.py'), 'Sets', 'Stayed', 'Edits', 'Signals', 'Refusals'], 15, [], []],
     'interrupted_replacements': [[files('placement/busy_moves.py'), 'Replacements'], 30, [], 'long'],
+    'neighbours': [[files('placement/neighbours.py'), 'QueryRate', 'HotLock'], 10, [], []],
+    'neighbours_long': [[files('placement/neighbours.py'), 'BusyQueryRate', 'WaitingSets', 'Bystander'], 90, [], 'long'],
     'gateway_fast_tier': [files('gateway/fast_tier.py'), 10, [], []],
     'floods': [files('gateway/floods.py'), 40, bench_programs, 'long'],
     'daemon_threads': [files('daemon/daemon_threads.py'), 90, [], 'long'],

@@ -14,6 +14,7 @@ from .netbox import can_part_networks
 from .paths import BIN, BUILD, DAEMON, FENCES, ROOT, TOOL
 from .ports import free_address, free_port, free_ports, is_listening
 from .processes import Process, Server, cpu_seconds, environment, output, run, started_with, stolen_seconds, tool
+from .production import Production
 from .prometheus import Prometheus
 from .proxy import Proxy
 from .redis import Dated, Redis, Sentinel
