@@ -303,8 +303,8 @@ static void print_gaps(const json_t *document)
                         ", a session lost more than 2,000 locks. Only the first 2,000 locks of "
                         "such a session are listed.\n");
     if (has_text(document, "may_expire_until"))
-        cli_print_field("After a recent outage, more sessions may still expire until ", document,
-                        "may_expire_until", ": run this command again then.\n");
+        cli_print_field("After a recent outage or restart, more sessions may still expire until ",
+                        document, "may_expire_until", ": run this command again then.\n");
     print_missing_nodes(json_object_get(document, "missing_nodes"));
     if (has_text(document, "table_error"))
         cli_note_other_homes(document);
