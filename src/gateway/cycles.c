@@ -20,7 +20,7 @@ struct claim {
 struct waiter {
     bool is_blocked;
     bool is_still_blocked; /* result of the current pass */
-    size_t wait;           /* a blocked claim; its index */
+    size_t wait;           /* the blocked claim that has waited longest; its index */
     size_t next;           /* a blocked session that holds the name */
     unsigned visited_by;   /* the walk that visited it; 0: none */
 };
@@ -102,7 +102,8 @@ static bool remove_unblocked(struct search *s)
                 ? blocker_of(s, claim)
                 : NOBODY;
 
-        if (blocker == NOBODY)
+        if (blocker == NOBODY || (waiter->is_still_blocked &&
+                                  claim->request->for_ms < s->claims[waiter->wait].request->for_ms))
             continue;
         waiter->is_still_blocked = true;
         waiter->wait = i;

@@ -158,3 +158,14 @@ TEST_WITH(no_waits_have_no_cycle, struct story *story)
 {
     assert_cycles(story, "");
 }
+
+/* The dashboard warns only of cycles that have lasted, so a passing one must not take their place.
+ */
+TEST_WITH(a_short_wait_does_not_hide_a_deadlock_of_the_same_session, struct story *story)
+{
+    tell(story, "A", "1", "23", X);
+    tell(story, "B", "2", "1", X);
+    tell(story, "C", "3", "1", X);
+    story->response.names[1]->waiters[0]->for_ms = 60000;
+    assert_cycles(story, "1:B 2:A");
+}
