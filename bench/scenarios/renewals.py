@@ -2,7 +2,7 @@
 import subprocess
 from argparse import Namespace
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from functools import partial
 
 import rig
@@ -34,18 +34,17 @@ def one_holder(options: Namespace, library: str, servers: str, fill_ms: int = 0,
 
 def measure(options: Namespace, part: str, library: str, daemon: str) -> Figures:
     """Begins right after the fill, so that the first renewals count."""
-    with ExitStack() as stack:
-        redis = stack.enter_context(Redis(OTHER_CLIENTS))
+    with Redis(OTHER_CLIENTS) as redis:
         others = open_loop(Load(redis, OTHER_CLIENTS, ttl_ms_of(options)), 2 * options.rate, options.seconds)
         if part != "gateway":
             fill_ms = fill_ms_of(options.locks, TTL_MS) if part == "all-ages" and not options.brief else 0
-            stack.enter_context(one_holder(options, library, redis.endpoints(), fill_ms))
-            return play_runs(others)[0]
-        node = stack.enter_context(Nodes(1, program=daemon, options=["--redis", redis.endpoints()]))
-        node.client_settings["FENCELOCK_REDIS"] = THROUGH_GATEWAY
-        stack.enter_context(one_holder(options, library, THROUGH_GATEWAY, endpoints=node.endpoints()))
-        neighbours = ToolLoad(node, options.seconds, "--tier=fast", "--rate", 2 * options.rate)
-        return play_runs(others)[0] | {"p99 ms through the gateway": neighbours.finish()["p99 ms"]}
+            with one_holder(options, library, redis.endpoints(), fill_ms):
+                return play_runs(others)[0]
+        with Nodes(1, program=daemon, options=["--redis", redis.endpoints()]) as node:
+            node.client_settings["FENCELOCK_REDIS"] = THROUGH_GATEWAY
+            with one_holder(options, library, THROUGH_GATEWAY, endpoints=node.endpoints()):
+                neighbours = ToolLoad(node, options.seconds, "--tier=fast", "--rate", 2 * options.rate)
+                return play_runs(others)[0] | {"p99 ms through the gateway": neighbours.finish()["p99 ms"]}
 
 
 @scenario(None, seconds=10, rounds=3, parts="all-ages,at-once,gateway", locks=30000, rate=500, daemon=False,
