@@ -26,7 +26,7 @@ struct fl_loss_place {
 /* The highest number in a line. As the index of an END, it means that the node is up to date. */
 #define FL_LOSS_PRESENT ((uint64_t)INT64_MAX)
 
-/* A session that ends gets lines for only so many of its locks. More would push the losses of all
+/* A session that ends gets lines for at most this many locks. More would push the losses of all
  * other clients out of the book. The manual and the CLI name this number. */
 #define FL_LOSS_SESSION_LINES_MAX 2000
 
