@@ -16,6 +16,8 @@ VERSIONS = {
     "clients/python/pyproject.toml": r'^version = "(.+)"$',
     "debian/changelog": r"\Afencelock \((.+)\)",
     "Dockerfile": r'image\.version="(.+)"',
+    "docs/operations/containers.md": r"COPY fencelock-(.+?)-linux",
+    "docs/operations/install.md": r"\./fencelockd?_([\d.]*)",
     "docs/operations/kubernetes.md": r"/fencelock:([\d.]+)",
     "docs/reference/go.md": r"/clients/go@v(\S+)",
     "examples/spring/pom.xml": r"fencelock-spring</artifactId>\s*<version>(.+)</version>",
@@ -46,6 +48,7 @@ class Versions(unittest.TestCase):
     def test_it_can_fail(self):
         self.assertEqual(versions_in("debian/changelog", "fencelock (0.2.0) unstable\nfencelock (0.1.0) unstable"), {"0.2.0"})
         self.assertEqual(versions_in("docs/operations/kubernetes.md", "a/fencelock:0.1.0 b/fencelock:0.2.0"), {"0.1.0", "0.2.0"})
+        self.assertEqual(versions_in("docs/operations/install.md", "./fencelock_0.1.0*.deb ./fencelockd_*.deb"), {"0.1.0", ""})
 
 
 if __name__ == "__main__":
