@@ -48,7 +48,8 @@ class Versions(unittest.TestCase):
     def test_it_can_fail(self):
         self.assertEqual(versions_in("debian/changelog", "fencelock (0.2.0) unstable\nfencelock (0.1.0) unstable"), {"0.2.0"})
         self.assertEqual(versions_in("docs/operations/kubernetes.md", "a/fencelock:0.1.0 b/fencelock:0.2.0"), {"0.1.0", "0.2.0"})
-        self.assertEqual(versions_in("docs/operations/install.md", "./fencelock_0.1.0*.deb ./fencelockd_*.deb"), {"0.1.0", ""})
+        self.assertEqual(versions_in("docs/operations/install.md", "./fencelock_0.1.0*.deb ./fencelockd_*.deb"),
+                         {"0.1.0", ""})
 
 
 if __name__ == "__main__":
