@@ -189,7 +189,7 @@ static time_t from_local_time(struct tm fields)
 
         read.tm_isdst = is_summer;
         readings[is_summer] = mktime(&read);
-        occurs[is_summer] = read.tm_isdst == is_summer;
+        occurs[is_summer] = readings[is_summer] != -1 && read.tm_isdst == is_summer;
     }
     if (occurs[0] != occurs[1])
         return readings[occurs[1]];
