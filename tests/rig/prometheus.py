@@ -13,7 +13,7 @@ from .web import ask_http
 
 
 class Prometheus(Server):
-    """Scrapes the targets every second until the block ends. `complaints` then has its warnings."""
+    """Scrapes the targets every second until the block ends."""
 
     def __init__(self, directory, targets, rules=(), **scrape):
         """`rules` are files; `scrape` has more settings of the scrape."""
@@ -25,10 +25,6 @@ class Prometheus(Server):
                        "scrape_configs": [job]}, file)
         super().__init__("prometheus", "--config.file", config, "--storage.tsdb.path", directory + "/data",
                          "--web.listen-address", self.address)
-
-    def close(self):
-        self.complaints = [line for line in self.log().splitlines() if "level=warn" in line or "level=error" in line]
-        super().close()
 
     def get(self, path, **parameters):
         """`data` of the answer of its API; None while it does not answer."""
