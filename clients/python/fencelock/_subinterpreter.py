@@ -12,7 +12,8 @@ import sys
 from ._errors import Error
 from ._listeners import log
 
-_CURE = "Use the main interpreter: with mod_wsgi, set WSGIApplicationGroup %{GLOBAL}"
+_CURE = ("Use the main interpreter: with mod_wsgi, set WSGIApplicationGroup %{GLOBAL}, and with uWSGI, "
+         "single-interpreter")
 
 
 def warn() -> None:
