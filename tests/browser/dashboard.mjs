@@ -118,6 +118,8 @@ async function theFirstScreenShowsWhatIsStuck(page) {
     assert.ok(await page.evaluate(() => ["leader", "queues"].every((id) =>
       document.getElementById(id).getBoundingClientRect().bottom + window.scrollY <= window.innerHeight)));
   };
+  await withAnswers(page, "AdminService/ListWaits", (list) => { list.names = []; }, () =>
+    until(async () => /INV-55100\s+unknown\s+1\s+\d/.test(await text(page, "#queues")), "a queue that is newer than the list"));
   await check();
   await withAnswers(page, "Monitor", (monitor) => { monitor.node = null; }, async () => { // as a gateway answers
     await until(async () => !(await text(page)).includes("Busiest names"), "the page of a gateway");
