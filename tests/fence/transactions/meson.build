@@ -17,12 +17,12 @@ foreach language, player : players
         args: [files('play.py'), 'fenced', language, player[0]],
         env: python_environment,
         depends: [player[1], fencelock_tool, fencelockd],
-        suite: player[2], timeout: 300, priority: 20)
+        suite: player[2], timeout: 300, priority: long_seconds.get('fenced_' + language, 20))
     test('claim_' + language, python,
         args: [files('play.py'), 'claim', language, player[0]],
         env: python_environment,
         depends: [player[1], fencelock_tool, fencelockd],
-        suite: ['fence', 'long'], timeout: 300, priority: 20)
+        suite: ['fence', 'long'], timeout: 300, priority: long_seconds['claim_' + language])
 endforeach
 
 # The claim of each package on plain drivers, which Debian or npm has. These tests find the claims' seeded bugs.
@@ -55,7 +55,7 @@ foreach server, languages : {'mysql': ['python', 'go'], 'current_mariadb': ['pyt
                 args: [files('play.py'), part, language, players[language][0]],
                 env: python_environment + {'MYSQL_SERVER': server, 'ONLY': '_mysql.'},
                 depends: [players[language][1], fencelock_tool, fencelockd],
-                suite: ['fence', 'long'], timeout: 900, priority: 20)
+                suite: ['fence', 'long'], timeout: 900, priority: long_seconds['_'.join(part, language, server)])
         endforeach
     endforeach
 endforeach
@@ -73,7 +73,7 @@ test('payout_keys', python,
     args: files('payout_keys.py'),
     env: payout_environment,
     depends: python_installed,
-    suite: ['fence', 'long'], timeout: 300, priority: 20)
+    suite: ['fence', 'long'], timeout: 300, priority: long_seconds['payout_keys'])
 
 test('django_routers', python,
     args: files('python/routers.py'),
@@ -91,4 +91,4 @@ test('bank', python,
     args: files('bank.py'),
     env: python_environment,
     depends: [python_installed, fencelock_tool, fencelockd],
-    suite: ['fence', 'long'], timeout: 900, priority: 70)
+    suite: ['fence', 'long'], timeout: 900, priority: long_seconds['bank'])
