@@ -1,4 +1,5 @@
-# A test's `priority` is the number of seconds that it takes while other tests run: the longest start first.
+# A test's `priority` is the number of seconds that it takes: the longest start first. That is the CPU time of a test that
+# only computes, and for any other the time that scripts/run-tests prints.
 # `make test` runs what core.txt names, and `make test-extra` the rest. The suite `long` runs only in `make test-all`, and
 # in `make test-safety` where safety.txt names it.
 

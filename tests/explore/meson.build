@@ -18,8 +18,8 @@ bounds = {
     'explore_moves': [['-DVERSIONS=4', '-DGRANTS=2', '-DLATE=1', '-DLOST=0', '-DREPLACEMENTS=0'], 2000000, ['sim'], 7],
     'explore_losses': [['-DVERSIONS=2', '-DGRANTS=1', '-DLATE=0', '-DLOST=1', '-DREPLACEMENTS=1'], 500000, ['sim'], 2],
     'explore_moves_long': [['-DVERSIONS=5', '-DGRANTS=2', '-DLATE=2', '-DLOST=0', '-DREPLACEMENTS=0'], 16000000, ['sim', 'long'], 77],
-    'explore_losses_long': [['-DVERSIONS=3', '-DGRANTS=1', '-DLATE=1', '-DLOST=1', '-DREPLACEMENTS=1'], 18000000, ['sim', 'long'], 95],
-    'explore_replacements_long': [['-DVERSIONS=2', '-DGRANTS=1', '-DLATE=0', '-DLOST=1', '-DREPLACEMENTS=2'], 13000000, ['sim', 'long'], 55],
+    'explore_losses_long': [['-DVERSIONS=3', '-DGRANTS=1', '-DLATE=1', '-DLOST=1', '-DREPLACEMENTS=1'], 18000000, ['sim', 'long'], 45],
+    'explore_replacements_long': [['-DVERSIONS=2', '-DGRANTS=1', '-DLATE=0', '-DLOST=1', '-DREPLACEMENTS=2'], 13000000, ['sim', 'long'], 20],
 }
 moves = {}
 foreach name, world : bounds

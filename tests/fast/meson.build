@@ -49,7 +49,7 @@ test('fast_upgrade', python,
     args: [files('restarts.py'), 'Upgrade'],
     env: rig_environment,
     depends: fast_programs + [fencelockd, fencelock_tool],
-    suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600)
+    suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
 test('fast_released_client', python,
     args: files('../releases/released_fast_client.py'),
     env: rig_environment,

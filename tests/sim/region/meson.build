@@ -50,7 +50,7 @@ test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 test('fencelock_sim', fencelock_sim, args: ['3', '--seeds', '6', '--quiet'], suite: 'sim', timeout: 600, priority: 15)
 test('fencelock_sim_long', fencelock_sim, args: ['9', '--seeds', '52', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
 test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 160)
-test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 50)
+test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 20)
 test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '36', '--quiet'], suite: 'sim', timeout: 600)
 test('fencelock_sim_fast', fencelock_sim, args: ['1', '--plot', 'fast', '--seeds', '20', '--quiet'], suite: 'sim', timeout: 600)
 foreach plot : ['operator', 'placement', 'liveness', 'zones']
