@@ -6,6 +6,8 @@ and quotas.
         tool("run", "report/1", "--", "true", env=production.environment(bed, "reports"))
 
 The bed's own calls and commands are those of an operator, who has all rights and the same limits."""
+from __future__ import annotations  # the package's tests import the rig on Python 3.9
+
 import contextlib
 import os
 import tempfile
@@ -70,7 +72,7 @@ class Production(contextlib.ExitStack):
         """For a team's libraries and commands."""
         return environment(ENDPOINTS=bed.endpoints(), CA=self.certs.ca, CREDENTIAL_FILE=f"{self.dir}/{team}.secret")
 
-    def stub(self, bed: Bed, team: str) -> "Stub":
+    def stub(self, bed: Bed, team: str) -> Stub:
         """A team's calls to the gateway of node 1."""
         from .calls import Stub  # only now: not every user of the rig has grpcio
         stub = Stub(bed.endpoints([1]), self.secrets[team], self.certs.credentials())
