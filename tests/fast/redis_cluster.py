@@ -16,6 +16,7 @@ LONG_MS = 600000
 
 
 def listed(bed, prefix):
+    bed.fast_tier(1)  # waits until the node has started
     names, page = [], None
     while page != "":
         answer = bed.lock(1).List(prefix=prefix, page_token=page, tier=FAST, page_size=50)
