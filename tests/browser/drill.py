@@ -243,7 +243,8 @@ class RecentPast(Rig):
         self.bed.kill(2)
         self.sees("node-down", main=self.node_row(2, "unreachable", "–"))
         self.bed.start(2)
-        self.sees("node-back", main=self.node_row(2, *up), head="3 of 3 voters", notices="mixed versions")
+        self.sees("node-back", main=self.node_row(2, *up), color="warn", head="3 of 3 voters",
+                  notices="mixed versions")
         uptimes = {node["node_id"]: node["uptime_ms"] for node in self.bed.json("status")["nodes"]}
         self.assertEqual(sorted(uptimes, key=uptimes.get), [3, 2, 1])
 
