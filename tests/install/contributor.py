@@ -203,7 +203,7 @@ class TestAll(InParts):
 
     def test_a_memory_error_fails_a_test_that_ignores_its_daemon(self):
         source = self.write("../daemon.c", "int main(int argc, char **argv) { char a[1]; return a[argc]; }")
-        self.call("clang", "-fsanitize=address", "-o", "../daemon", source)
+        self.call("clang-19", "-fsanitize=address", "-o", "../daemon", source)
         self.assertIn("stack-buffer-overflow", self.call(*self.command, "kinds", code=1).stdout)
 
 

@@ -13,7 +13,7 @@ def members(record):
             yield node
 
 
-def macros_of(code, clang=("clang", "-xc", "-")):
+def macros_of(code, clang=("clang-19", "-xc", "-")):
     definitions = check_output([*clang, "-E", "-dM"], input=code, text=True)
     return dict(re.findall(r"(?mi)^#define (fl_\w+) ?(.*)$", definitions))
 
@@ -28,7 +28,7 @@ def macro_facts(macros):
 
 def facts(source, build, scratch):
     includes = "".join(f"#include <fencelock/{path.name}>\n" for path in sorted(source.glob("include/fencelock/*.h")))
-    clang = ["clang", f"-I{source}/include", *check_output(["pkg-config", "--cflags", "libpq"], text=True).split(),
+    clang = ["clang-19", f"-I{source}/include", *check_output(["pkg-config", "--cflags", "libpq"], text=True).split(),
              "-xc", "-"]
     yield from (f"c header {name}" for name in re.findall("<(.*)>", includes))
     macros = macros_of(includes, clang)
