@@ -1,5 +1,3 @@
-# A test's `priority` is the number of seconds that it takes: the longest start first. That is the CPU time of a test that
-# only computes, and for any other the time that scripts/run-tests prints.
 # `make test` runs what core.txt names, and `make test-extra` the rest. The suite `long` runs only in `make test-all`, and
 # in `make test-safety` where safety.txt names it.
 
@@ -14,14 +12,6 @@ fs = import('fs')
 if fs.is_file('/var/lib/dpkg/status')
     installed_packages = fs.read('/var/lib/dpkg/status', encoding: 'latin-1')
 endif
-
-# For the tests that a loop declares, and whose times differ.
-long_seconds = {}
-foreach line : fs.read('seconds.txt').strip().split('\n')
-    if not line.startswith('#')
-        long_seconds += {line.split()[0]: line.split()[1].to_int()}
-    endif
-endforeach
 
 # A story that fails, as with a seeded bug it should, leaves its memory behind.
 leaving_memory = {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1:allocator_may_return_null=1'}

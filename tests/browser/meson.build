@@ -3,9 +3,9 @@ foreach name, program : {'dashboard': 'dashboard', 'outage_drill': 'drill'}
         args: [program],
         env: rig_environment,
         depends: [fencelock_tool, fencelockd, diskbox],
-        suite: ['browser', 'long'], protocol: 'exitcode', timeout: 900, priority: 90)
+        suite: ['browser', 'long'], protocol: 'exitcode', timeout: 900)
 endforeach
 test('site', files('run'),
     args: ['site'],
     env: rig_environment,
-    suite: ['browser', 'long'], protocol: 'exitcode', timeout: 1200, priority: 90)
+    suite: ['browser', 'long'], protocol: 'exitcode', timeout: 1200)

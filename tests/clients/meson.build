@@ -18,12 +18,12 @@ test('client_go', find_program('env'),
     args: go_installed.full_path() / 'tests',
     env: rig_environment,
     depends: [go_installed, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+    suite: 'clients', protocol: 'exitcode', timeout: 300)
 test('page_go', python,
     args: [files('go/page.py'), go_installed.full_path()],
     env: rig_environment,
     depends: [go_installed, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+    suite: 'clients', protocol: 'exitcode', timeout: 300)
 subdir('node')
 subdir('java')
 c_interpreter = executable('interpreter', 'conformance/interpreter.c', dependencies: fencelock_dep)
@@ -36,7 +36,7 @@ test('client_identity', python,
     args: files('../cluster/client/identity.py'),
     env: python_environment,
     depends: [python_installed, fencelock_tool, fencelockd],
-    suite: 'cluster', protocol: 'exitcode', timeout: 600, priority: 40)
+    suite: 'cluster', protocol: 'exitcode', timeout: 600)
 # For conformance/README.md: the command, its environment, and what it needs.
 interpreters = {
     'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
@@ -51,7 +51,7 @@ foreach language, interpreter : interpreters
         args: [files('conformance/scenarios.py'), interpreter[0]],
         env: interpreter[1],
         depends: [interpreter[2], fencelock_tool, fencelockd],
-        suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 40)
+        suite: 'clients', protocol: 'exitcode', timeout: 600)
     if language not in ['c', 'asyncio']
         test('running_node_' + language, python,
             args: [files('conformance/running_node.py'), interpreter[0]],
@@ -62,26 +62,26 @@ foreach language, interpreter : interpreters
             args: [files('conformance/clean_tests.py'), interpreter[0]],
             env: interpreter[1],
             depends: [interpreter[2], fencelock_tool, fencelockd],
-            suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 5)
+            suite: 'clients', protocol: 'exitcode', timeout: 300)
     endif
 endforeach
 test('ignored_stop', python,
     args: files('conformance/ignored_stop.py'),
     env: rig_environment,
     depends: [python_installed, node_installed, java_tests, fencelock_tool, fencelockd],
-    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 130)
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600)
 foreach name : ['settings', 'frozen', 'stalls', 'routine']
     test(name + '_c', python,
         args: [files('conformance' / name + '.py'), c_interpreter.full_path()],
         env: rig_environment,
         depends: [c_interpreter, fencelock_tool, fencelockd],
-        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600)
 endforeach
 test('slow_files_c', python,
     args: [files('conformance/slow_files.py'), c_interpreter.full_path()],
     env: rig_environment,
     depends: [c_interpreter, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)
+    suite: 'clients', protocol: 'exitcode', timeout: 600)
 if not is_macos
     test('suspended_c', python,
         args: [files('conformance/suspended.py'), c_interpreter.full_path()],
@@ -94,16 +94,16 @@ foreach name : ['lost_zone', 'lost_neighbours']
         args: [files('../cluster/client' / name + '.py'), c_interpreter.full_path(), go_pure.full_path() / 'interpreter'],
         env: rig_environment,
         depends: [c_interpreter, go_pure, netbox, fencelock_tool, fencelockd],
-        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900, priority: 150,
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900,
         is_parallel: false) # with the default TTL, they count what a shortage of CPU costs, too
 endforeach
 test('outdated_table_c', python,
     args: [files('conformance/outdated.py'), c_interpreter.full_path()],
     env: rig_environment,
     depends: [c_interpreter, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)
+    suite: 'clients', protocol: 'exitcode', timeout: 600)
 test('trusted_servers', python,
     args: [files('conformance/trust.py'), c_interpreter.full_path(), go_pure.full_path() / 'interpreter'],
     env: rig_environment,
     depends: [c_interpreter, go_pure, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 5)
+    suite: 'clients', protocol: 'exitcode', timeout: 300)

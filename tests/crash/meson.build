@@ -10,7 +10,7 @@ foreach name : ['crash_states', 'crash_damage', 'crash_calls']
         dependencies: [raft_dep])}
 endforeach
 test('crash_states', crash_tests['crash_states'], args: ['1', '4'], suite: 'crash', protocol: 'exitcode', timeout: 300)
-test('crash_states_long', crash_tests['crash_states'], suite: ['crash', 'long'], protocol: 'exitcode', timeout: 300, priority: 100)
+test('crash_states_long', crash_tests['crash_states'], suite: ['crash', 'long'], protocol: 'exitcode', timeout: 300)
 test('crash_damage', crash_tests['crash_damage'], suite: 'crash', protocol: 'exitcode', timeout: 300)
 test('crash_calls', crash_tests['crash_calls'], suite: 'crash', protocol: 'exitcode', timeout: 300)
 
@@ -28,4 +28,4 @@ crash_bugs = executable('crash_bugs', 'crash_bugs.c',
     link_with: crash_support,
     dependencies: store_bugs_dep)
 test('crash_bugs', crash_bugs,
-    suite: ['bugs', 'long'], protocol: 'exitcode', timeout: 300, priority: 50)
+    suite: ['bugs', 'long'], protocol: 'exitcode', timeout: 300)

@@ -42,14 +42,14 @@ foreach name, spec : {
         args: [files(spec[0]), spec.length() > 2 ? [spec[2]] : []],
         env: rig_environment + {'FENCELOCK_REDIS_SERVER': spec[1]},
         depends: fast_programs + [fencelockd, fencelock_tool],
-        suite: name.endswith('_long') ? ['fast', 'long'] : ['fast'], protocol: 'exitcode', timeout: 300, priority: 30,
+        suite: name.endswith('_long') ? ['fast', 'long'] : ['fast'], protocol: 'exitcode', timeout: 300,
         is_parallel: name not in need_idle_machine)
 endforeach
 test('fast_upgrade', python,
     args: [files('restarts.py'), 'Upgrade'],
     env: rig_environment,
     depends: fast_programs + [fencelockd, fencelock_tool],
-    suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
+    suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600)
 test('fast_released_client', python,
     args: files('../releases/released_fast_client.py'),
     env: rig_environment,

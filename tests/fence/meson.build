@@ -2,7 +2,7 @@
 foreach name : ['fence_mysql', 'fence_postgresql', 'fence_redis', 'fence_sqlite']
     test(name, python,
         args: [files(name + '.py')],
-        suite: 'fence', timeout: 300, priority: 20)
+        suite: 'fence', timeout: 300)
 endforeach
 
 helpers = executable('helpers', 'helpers.c',
@@ -27,4 +27,4 @@ test('fence_mutants', python,
     args: [files('mutants.py')],
     env: rig_environment,
     depends: fencelock_tool,
-    suite: ['bugs', 'long'], timeout: 1800, priority: 120)
+    suite: ['bugs', 'long'], timeout: 1800)

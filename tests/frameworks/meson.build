@@ -6,7 +6,7 @@ test('frameworks_cron', python,
     args: files('cron.py'),
     env: rig_environment,
     depends: frameworks_programs,
-    suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds['frameworks_cron'])
+    suite: ['frameworks', 'long'], timeout: 900)
 
 foreach section, package : {'Python': python_installed, 'FastAPI': python_installed, 'Node': node_installed, 'Go': go_pure,
     'Java': java_package, 'Spring': java_package, 'RedisPy': python_installed}
@@ -14,7 +14,7 @@ foreach section, package : {'Python': python_installed, 'FastAPI': python_instal
         args: [files('leaders.py'), section],
         env: rig_environment,
         depends: [package, frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds['leader_' + section.to_lower()])
+        suite: ['frameworks', 'long'], timeout: 900)
 endforeach
 
 subdir('applications')

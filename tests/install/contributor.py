@@ -61,7 +61,7 @@ class SmallProject(unittest.TestCase):
 
 class RunTests(SmallProject):
     copied = ("scripts/run-tests", "scripts/result_record.py", "scripts/check-build", "tests/rig/user_settings.py",
-              "tests/safety.txt", "Makefile")
+              "tests/safety.txt", "tests/seconds.txt", "Makefile")
 
     def setUp(self):
         super().setUp()
@@ -170,6 +170,14 @@ class TestAll(InParts):
         new.unlink()
         self.assertIn(f"since {self.head} with uncommitted changes, where they passed (build): hangs\n",
                       self.call(*self.command, CONTINUE="1").stdout)
+
+    def test_the_declared_times_give_the_order_and_the_estimate(self):
+        self.write("meson.build", IN_PARTS.replace("suite: suite", "suite: 'long', is_parallel: false"))
+        self.write("tests/safety.txt", "")
+        self.write("tests/seconds.txt", "# a comment\ncore_order 60\nhangs 600\nkinds 120\n")
+        self.assertIn("4 tests to run: expect about 14 min", self.call(*self.command).stdout)
+        self.assertEqual(self.notes.read_text().split(),
+                         ["build/hangs", "build/kinds", "build/core_order", "build/net_loop"])
 
     def test_neither_a_failure_nor_a_part_of_the_cases_leaves_a_result(self):
         self.call(*self.command, "hangs", STORY="one")

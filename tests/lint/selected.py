@@ -113,6 +113,11 @@ class Selected(unittest.TestCase):
         words |= {f"{sanitizer}:{test['name']}" for test in tests for sanitizer in ("asan", "tsan")}
         self.assertEqual(set(re.sub("#.*", "", tree.read("tests/safety.txt")).split()) - words, set())
 
+    def test_each_declared_time_belongs_to_a_test(self):
+        lines = [line for line in tree.read("tests/seconds.txt").splitlines() if not line.startswith("#")]
+        names = {test["name"] for test in introspect("tests")}
+        self.assertEqual([line for line in lines if line in names or re.sub(r" \d+$", "", line) not in names], [])
+
     def test_it_can_fail(self):
         cases = "class A(Case):\n    def test_a(self): pass\nclass B(Case):\n    def test_b(self): pass\n"
         self.assertEqual(unreached({"t/a.py": "import b", "t/b.py": cases, "t/c.py": cases}, {"t/a.py"}), ["t/c.py"])

@@ -18,7 +18,7 @@ foreach name, arguments : {
     test(name, bench_run, args: arguments, env: rig_environment,
         depends: [fencelock_tool, fencelockd, bench_programs],
         suite: name in ['scale_queue', 'scale_session'] ? ['cluster'] : ['cluster', 'long'],
-        protocol: 'exitcode', timeout: 120, priority: name.startswith('overload') ? 20 : 10)
+        protocol: 'exitcode', timeout: 120)
 endforeach
 
 test('bench_doubts', python, args: files('doubts.py'), env: {'PYTHONPATH': meson.project_source_root() / 'bench'},

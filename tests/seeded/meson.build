@@ -4,4 +4,4 @@ test('package_bugs', python,
     args: files('packages.py'),
     env: rig_environment,
     depends: [fencelock_tool, fencelockd, python_installed, node_installed, fenced_go, java_player, frameworks_programs],
-    suite: ['bugs', 'long'], timeout: 3600, priority: 600)
+    suite: ['bugs', 'long'], timeout: 3600)

@@ -103,8 +103,7 @@ foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_m
                 override_options: noun in repetitive ? [] : ['optimization=0'],
                 dependencies: group[3] + [cmocka])}
             test(name, unit_programs[name], env: kind[3], suite: kind[2], protocol: 'exitcode',
-                timeout: noun in repetitive ? 600 : 120, # under sanitizers, they need minutes of CPU
-                priority: noun == 'client_threads' ? 35 : 0)
+                timeout: noun in repetitive ? 600 : 120) # under sanitizers, they need minutes of CPU
         endforeach
     endforeach
 endforeach

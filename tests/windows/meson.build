@@ -2,4 +2,4 @@ test('wine', python,
     args: files('packages.py'),
     env: rig_environment,
     depends: [fencelock_tool, fencelockd, fencelock_lib],
-    suite: ['windows', 'long'], protocol: 'exitcode', timeout: 1800, priority: 600)
+    suite: ['windows', 'long'], protocol: 'exitcode', timeout: 1800)

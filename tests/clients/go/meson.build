@@ -8,12 +8,12 @@ test('conformance_go_pure', python,
     args: [files('../conformance/scenarios.py'), go_pure.full_path() / 'interpreter'],
     env: rig_environment + {'GATEWAY_ONLY': '1'},
     depends: [go_pure, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 40)
+    suite: 'clients', protocol: 'exitcode', timeout: 600)
 test('outdated_table_go_pure', python,
     args: [files('../conformance/outdated.py'), go_pure.full_path() / 'interpreter'],
     env: rig_environment,
     depends: [go_pure, fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)
+    suite: 'clients', protocol: 'exitcode', timeout: 600)
 test('suspend_go_pure', python,
     args: [files('suspend.py'), go_pure.full_path() / 'interpreter'],
     env: rig_environment,
@@ -24,21 +24,21 @@ foreach name : ['settings', 'frozen', 'stalls', 'routine', 'slow_files']
         args: [files('../conformance' / name + '.py'), go_pure.full_path() / 'interpreter'],
         env: rig_environment + {'NO_ED448': '1', 'GATEWAY_ONLY': '1'},
         depends: [go_pure, fencelock_tool, fencelockd],
-        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 20)
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600)
 endforeach
 test('go_pure', find_program('pure'),
     args: [go_package.full_path(), meson.current_build_dir() / 'race'],
     env: rig_environment,
     depends: [go_package, netbox, fencelock_tool, fencelockd],
-    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800, priority: 40)
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800)
 test('go_oldest', find_program('oldest'),
     args: meson.current_build_dir() / 'oldest',
     env: rig_environment,
     depends: [fencelock_tool, fencelockd],
-    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900, priority: 40)
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900)
 # All tests of the module, with the examples of `go doc`.
 test('client_go_pure', find_program('env'),
     args: ['-C', meson.project_source_root() / 'clients/go', 'go', 'test', '-count=1', '-vet=off', './...'],
     env: rig_environment,
     depends: [fencelock_tool, fencelockd],
-    suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+    suite: 'clients', protocol: 'exitcode', timeout: 300)

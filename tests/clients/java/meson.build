@@ -23,7 +23,7 @@ foreach name, command : {
         args: command,
         env: rig_environment,
         depends: [java_tests, fencelock_tool, fencelockd],
-        suite: name == 'virtual_threads' ? ['clients', 'long'] : 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+        suite: name == 'virtual_threads' ? ['clients', 'long'] : 'clients', protocol: 'exitcode', timeout: 300)
 endforeach
 # With the option that the page names.
 test('client_java_25', find_program('sh'),
@@ -32,7 +32,7 @@ test('client_java_25', find_program('sh'),
         '-cp', java_classes],
     env: rig_environment,
     depends: [java_tests, fencelock_tool, fencelockd],
-    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 300, priority: 20)
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 300)
 # Another class loader may have loaded an earlier release, whose symbols are global.
 if not is_macos
     test('bundle_calls_itself', find_program('sh'),

@@ -14,7 +14,7 @@ foreach name, command : {
         args: command,
         env: node_environment,
         depends: [node_installed, fencelock_tool, fencelockd],
-        suite: 'clients', protocol: 'exitcode', timeout: 300, priority: 20)
+        suite: 'clients', protocol: 'exitcode', timeout: 300)
 endforeach
 test('bun_is_refused', find_program('sh'),
     args: ['-ec', 'bin=$("$0" bun); DO_NOT_TRACK=1 "$bin/bun" --no-install -e "$1" 2>&1 | grep "does not support Bun"',
@@ -27,5 +27,5 @@ foreach release : ['18', '26']
         args: [files('on_release.py'), 'nodejs=' + release, node_package],
         env: rig_environment,
         depends: [fencelock_tool, fencelockd],
-        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900, priority: 90)
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900)
 endforeach

@@ -4,7 +4,7 @@ cases_environment = python_environment + {'PYTHONPATH': python_installed.full_pa
 test('client_python', python,
     args: python_cases,
     env: cases_environment, depends: python_needs,
-    suite: 'clients', protocol: 'exitcode', timeout: 600, priority: 20)
+    suite: 'clients', protocol: 'exitcode', timeout: 600)
 test('layouts_python', python,
     args: [layouts_py, '/usr/bin/python3', files('layouts.py')],
     env: python_environment, depends: python_installed,
@@ -16,7 +16,7 @@ test('annotations_python', python,
 test('hosts_python', python,
     args: files('hosts.py'),
     env: cases_environment, depends: python_needs,
-    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600, priority: 40)
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600)
 # 3.14.2 ends differently from its neighbours: it never drops the arguments of atexit functions.
 foreach version, package : {'3.9': 'python=3.9', '3.14.2': 'python=3.14.2', '3.15': 'python=3.15',
     '3.14t': 'python-freethreading=3.14'}
@@ -25,11 +25,11 @@ foreach version, package : {'3.9': 'python=3.9', '3.14.2': 'python=3.14.2', '3.1
             files('../../../scripts/conda-env'), python.full_path(), python_cases],
         env: cases_environment + {'PYTHON_CONTEXT_AWARE_WARNINGS': '0'}, # the tests catch the warnings of other threads
         depends: python_needs,
-        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900, priority: 20)
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900)
 endforeach
 foreach pair : [['nuitka', '3.10'], ['nuitka', '3.13'], ['cython', '3.13']]
     test('_'.join(pair), python,
         args: [files('compiled.py'), pair],
         env: cases_environment, depends: python_needs,
-        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900, priority: 60)
+        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900)
 endforeach

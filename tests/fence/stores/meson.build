@@ -14,7 +14,7 @@ test('stores', python,
         'postgresql_set_up', 'postgresql_loads', 'postgresql_guards', 'postgresql_checklist', 'without_kit.SQLite'],
     env: stores_environment,
     depends: fencelock_tool,
-    suite: 'fence', timeout: 600, priority: 20)
+    suite: 'fence', timeout: 600)
 
 foreach name, cases : {
     'postgresql': ['store_postgresql.SetUps', 'postgresql_operations'],
@@ -34,7 +34,7 @@ foreach name, cases : {
         args: ['-m', 'unittest', '-v', cases],
         env: stores_environment,
         depends: [fencelock_tool, fencelockd, python_installed, dynalite],
-        suite: ['fence', 'long'], timeout: 1800, priority: long_seconds['stores_' + name])
+        suite: ['fence', 'long'], timeout: 1800)
 endforeach
 
 # Debian's boto3 and PyMongo are years older than those that most users install.
@@ -44,4 +44,4 @@ test('stores_current_drivers', find_program('sh'),
         'store_s3.Helper', 'store_mongodb', 'store_dynamodb.Helper'],
     env: stores_environment,
     depends: [fencelock_tool, fencelockd, python_installed, dynalite],
-    suite: ['fence', 'long'], timeout: 1800, priority: long_seconds['stores_current_drivers'])
+    suite: ['fence', 'long'], timeout: 1800)

@@ -17,12 +17,12 @@ foreach language, player : players
         args: [files('play.py'), 'fenced', language, player[0]],
         env: python_environment,
         depends: [player[1], fencelock_tool, fencelockd],
-        suite: player[2], timeout: 300, priority: long_seconds.get('fenced_' + language, 20))
+        suite: player[2], timeout: 300)
     test('claim_' + language, python,
         args: [files('play.py'), 'claim', language, player[0]],
         env: python_environment,
         depends: [player[1], fencelock_tool, fencelockd],
-        suite: ['fence', 'long'], timeout: 300, priority: long_seconds['claim_' + language])
+        suite: ['fence', 'long'], timeout: 300)
 endforeach
 
 # The claim of each package on plain drivers, which Debian or npm has. These tests find the claims' seeded bugs.
@@ -44,7 +44,7 @@ foreach language, player : players + {
         args: [files('play.py'), 'plain', language, player[0]],
         env: python_environment + node_environment,
         depends: [player[1], fencelock_tool, fencelockd],
-        suite: 'fence', timeout: 300, priority: 10)
+        suite: 'fence', timeout: 300)
 endforeach
 
 # The other servers that speak MySQL's protocol.
@@ -55,7 +55,7 @@ foreach server, languages : {'mysql': ['python', 'go'], 'current_mariadb': ['pyt
                 args: [files('play.py'), part, language, players[language][0]],
                 env: python_environment + {'MYSQL_SERVER': server, 'ONLY': '_mysql.'},
                 depends: [players[language][1], fencelock_tool, fencelockd],
-                suite: ['fence', 'long'], timeout: 900, priority: long_seconds['_'.join(part, language, server)])
+                suite: ['fence', 'long'], timeout: 900)
         endforeach
     endforeach
 endforeach
@@ -67,13 +67,13 @@ test('payout', python,
     args: files('payout_steps.py'),
     env: payout_environment,
     depends: [python_installed, fencelock_tool, fencelockd],
-    suite: 'fence', timeout: 300, priority: 20)
+    suite: 'fence', timeout: 300)
 
 test('payout_keys', python,
     args: files('payout_keys.py'),
     env: payout_environment,
     depends: python_installed,
-    suite: ['fence', 'long'], timeout: 300, priority: long_seconds['payout_keys'])
+    suite: ['fence', 'long'], timeout: 300)
 
 test('django_routers', python,
     args: files('python/routers.py'),
@@ -85,10 +85,10 @@ test('front_page', python,
     args: files('front_page.py'),
     env: python_environment,
     depends: [python_installed, fencelock_tool, fencelockd, settle],
-    suite: 'fence', timeout: 120, priority: 10)
+    suite: 'fence', timeout: 120)
 
 test('bank', python,
     args: files('bank.py'),
     env: python_environment,
     depends: [python_installed, fencelock_tool, fencelockd],
-    suite: ['fence', 'long'], timeout: 900, priority: long_seconds['bank'])
+    suite: ['fence', 'long'], timeout: 900)

@@ -10,5 +10,5 @@ foreach name, arguments : {
         args: arguments,
         env: python_environment,
         depends: [python_installed, java_package, node_package, frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 1800, priority: long_seconds[name])
+        suite: ['frameworks', 'long'], timeout: 1800)
 endforeach

@@ -13,5 +13,5 @@ foreach name, arguments : {
         args: arguments,
         env: rig_environment,
         depends: [frameworks_programs, name == 'transactions' ? go_package : []],
-        suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds['frameworks_go_' + name])
+        suite: ['frameworks', 'long'], timeout: 900)
 endforeach

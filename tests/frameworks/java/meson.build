@@ -28,5 +28,5 @@ foreach name, arguments : java_frameworks
         args: arguments,
         env: rig_environment + (name.endswith('_mysql') ? {'MYSQL_SERVER': 'mysql', 'ONLY': '_mysql.'} : {}),
         depends: [java_package, frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds[name])
+        suite: ['frameworks', 'long'], timeout: 900)
 endforeach

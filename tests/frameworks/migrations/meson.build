@@ -11,5 +11,5 @@ foreach name, run : {
         args: files(run[0]),
         env: node_environment + {'POSTGRESQL': run[1], 'PYTHONPATH': python_installed.full_path()},
         depends: [fencelock_tool, fencelockd, python_installed, node_installed],
-        suite: ['frameworks', 'long'], timeout: 1800, priority: long_seconds[name])
+        suite: ['frameworks', 'long'], timeout: 1800)
 endforeach

@@ -11,5 +11,5 @@ foreach name, each : {
         args: each[0],
         env: node_environment + {'PYTHONPATH': python_installed.full_path()},
         depends: [each[1], fencelock_tool, fencelockd],
-        suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds['moving_' + name])
+        suite: ['frameworks', 'long'], timeout: 900)
 endforeach

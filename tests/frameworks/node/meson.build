@@ -11,7 +11,7 @@ foreach name, arguments : node_cases
         args: [files('runtime.py'), python.full_path(), arguments],
         env: node_environment + {'PYTHONPATH': node_transactions},
         depends: [node_installed, frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds[name])
+        suite: ['frameworks', 'long'], timeout: 900)
 endforeach
 
 # The other servers that speak MySQL's protocol.
@@ -21,7 +21,7 @@ foreach server : ['mysql', 'current_mariadb']
             args: [files('runtime.py'), python.full_path(), node_cases[name]],
             env: node_environment + {'PYTHONPATH': node_transactions, 'MYSQL_SERVER': server, 'ONLY': '_mysql.'},
             depends: [node_installed, frameworks_programs],
-            suite: ['fence', 'long'], timeout: 900, priority: long_seconds[name + '_' + server])
+            suite: ['fence', 'long'], timeout: 900)
     endforeach
 endforeach
 
@@ -36,6 +36,6 @@ foreach file, classes : {
             args: [files(file), class],
             env: node_environment,
             depends: [node_installed, frameworks_programs],
-            suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds[class.to_lower() + '_node'])
+            suite: ['frameworks', 'long'], timeout: 900)
     endforeach
 endforeach

@@ -26,6 +26,6 @@ foreach release, programs : {'3.11': on_each_python, '3.15': on_each_python + on
         test('_'.join('python', release, name), python,
             args: [files('environment.py'), release, command],
             env: cases_environment, depends: [python_installed, frameworks_programs],
-            suite: ['frameworks', 'long'], protocol: 'exitcode', timeout: 900, priority: long_seconds['_'.join('python', release, name)])
+            suite: ['frameworks', 'long'], protocol: 'exitcode', timeout: 900)
     endforeach
 endforeach

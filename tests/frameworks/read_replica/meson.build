@@ -4,7 +4,7 @@ foreach release : ['3.11', '3.15']
         args: [files('../python/environment.py'), release, python.full_path(), files('in_python.py')],
         env: python_environment,
         depends: [python_installed, frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds['read_replica_python_' + release])
+        suite: ['frameworks', 'long'], timeout: 900)
 endforeach
 
 # The arguments, and the package.
@@ -18,5 +18,5 @@ foreach name, program : {
         args: program[0],
         env: node_environment,
         depends: [program[1], frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 900, priority: long_seconds['read_replica_' + name])
+        suite: ['frameworks', 'long'], timeout: 900)
 endforeach

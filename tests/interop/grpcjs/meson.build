@@ -2,7 +2,7 @@
 modules = meson.current_build_dir() / 'modules'
 test('grpcjs_echo', python,
     args: [files('run.py'), modules, 'echo', echo_server],
-    suite: 'interop', timeout: 300, priority: 20)
+    suite: 'interop', timeout: 300)
 test('grpcjs_locks', python,
     args: [files('run.py'), modules, 'locks', meson.project_source_root() / 'proto'],
     env: rig_environment,

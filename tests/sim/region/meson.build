@@ -47,18 +47,17 @@ museum = executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c'
 test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 
 # Fixed seeds: a failure is always the fault of the change. `make test-safety`, `make sim` and `make soak` take fresh ones.
-test('fencelock_sim', fencelock_sim, args: ['3', '--seeds', '6', '--quiet'], suite: 'sim', timeout: 600, priority: 15)
-test('fencelock_sim_long', fencelock_sim, args: ['9', '--seeds', '52', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 50)
-test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600, priority: 160)
-test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900, priority: 20)
+test('fencelock_sim', fencelock_sim, args: ['3', '--seeds', '6', '--quiet'], suite: 'sim', timeout: 600)
+test('fencelock_sim_long', fencelock_sim, args: ['9', '--seeds', '52', '--twice', '--quiet'], suite: ['sim', 'long'], timeout: 600)
+test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--quiet'], suite: ['sim', 'long'], timeout: 600)
+test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900)
 test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '36', '--quiet'], suite: 'sim', timeout: 600)
 test('fencelock_sim_fast', fencelock_sim, args: ['1', '--plot', 'fast', '--seeds', '20', '--quiet'], suite: 'sim', timeout: 600)
 foreach plot : ['operator', 'placement', 'liveness', 'zones']
     test('fencelock_sim_' + plot, fencelock_sim, args: ['1', '--plot', plot, '--seeds', '16', '--quiet'], suite: 'sim', timeout: 600)
 endforeach
 foreach plot : ['operator', 'placement', 'fast', 'liveness', 'zones']
-    test('fencelock_sim_' + plot + '_long', fencelock_sim, args: ['fresh', '--plot', plot, '--seeds', '300', '--quiet'], suite: ['sim', 'long'], timeout: 1200,
-        priority: plot == 'fast' ? 240 : 90)
+    test('fencelock_sim_' + plot + '_long', fencelock_sim, args: ['fresh', '--plot', plot, '--seeds', '300', '--quiet'], suite: ['sim', 'long'], timeout: 1200)
 endforeach
 # The faults end while a node is stopped, and the timer for its questions to other clusters must wake with it.
 test('fencelock_sim_early_wake', fencelock_sim, args: ['1798685149281', '--plot', 'placement', '--quiet'], suite: 'sim', timeout: 120)
@@ -73,7 +72,7 @@ bug_finders = [crash_bugs, explore, museum]
 foreach name, program : unit_programs
     bug_finders += program
 endforeach
-test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 2400, priority: 1050)
+test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 2400)
 # Those of operators, zones and fast locks that no story has, and that the first seeds find.
 foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS', 'FAILOVER_ONE_AT_A_TIME',
         'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT', 'LOSS_']
@@ -93,4 +92,4 @@ fencelock_sim_plain = executable('fencelock-sim-plain', fencelock_sim_sources, r
     build_by_default: false,
     dependencies: [placement_dep, proto_dep, fast_dep, lua, openssl, raft, bugs_dep,
         uv.partial_dependency(includes: true, compile_args: true)])
-test('fencelock_sim_same', files('same_hashes'), args: [fencelock_sim, fencelock_sim_plain], suite: ['sim', 'long'], timeout: 600, priority: 150)
+test('fencelock_sim_same', files('same_hashes'), args: [fencelock_sim, fencelock_sim_plain], suite: ['sim', 'long'], timeout: 600)

@@ -21,5 +21,5 @@ foreach name, arguments : {'life_cycle': ['--first', '1', '--programs', '12'], '
         args: [files('exercise.py'), arguments],
         env: rig_environment,
         depends: [players, fencelock_tool, fencelockd],
-        suite: name == 'life_cycle' ? 'clients' : ['clients', 'long'], timeout: 1800, priority: 40)
+        suite: name == 'life_cycle' ? 'clients' : ['clients', 'long'], timeout: 1800)
 endforeach

@@ -8,4 +8,4 @@ test('nemesis_packages', python,
     args: [files('../../../torture'), '--packages', '--seconds', '60'],
     env: rig_environment,
     depends: [tortured_packages, fencelock_tool, fencelockd, netbox, load],
-    suite: ['cluster', 'long'], timeout: 900, priority: 130)
+    suite: ['cluster', 'long'], timeout: 900)
