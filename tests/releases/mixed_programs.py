@@ -83,6 +83,8 @@ class Case(unittest.TestCase):
             place = java.index(JUNIT) if JUNIT in java else len(java)
             java[place:place] = java_filter(build, left_out)
         # A released tree has no git history, from which its tests could read the releases before it.
+        for commit in released.commits():
+            released.source(commit)
         inherited = {**os.environ, "FENCELOCK_RELEASES": released.CACHE}
         for name in USERS:
             with self.subTest(name):
