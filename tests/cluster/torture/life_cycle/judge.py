@@ -34,7 +34,7 @@ class Judge:
             if self.package == "asyncio" and call.inside:  # a loss or a cancellation ends the task of a block
                 allowed.add("Cancelled")
             if self.package in GO and call.what == "lead":  # at a close or a cancellation, Lead returns its last error
-                allowed |= {"Closed", "LockLost", "Unavailable"}
+                allowed |= {"Closed", "LockLost", "ModeConflict", "Unavailable"}
             if call.result not in allowed:
                 yield f"{call.what} fails with {call.result}", call
             elif call.result == "Cancelled" and call.what == "lock" and not self.may_be_cancelled(call):

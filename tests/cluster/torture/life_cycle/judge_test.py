@@ -87,6 +87,13 @@ class Stories(unittest.TestCase):
             spans = TERMS | {"close": (closed, 16, {"result": "ok"}), "on_deposed2": (9.5, 12, {"of": "e"})}
             self.assertEqual(rule in broken_rules(spans, {}, package), is_broken)
 
+    def test_only_a_close_lets_lead_in_go_return_a_conflict_of_modes(self):
+        conflict = {"lead": {"cancel": "-1", "result": "ModeConflict"}}
+        closed = LEAD | {"close": (8.5, 10, {"result": "ok"})}
+        self.assertEqual(broken_rules(closed, conflict, "go"), set())
+        self.assertEqual(broken_rules(LEAD, conflict, "go"), {"lead gives up without a reason"})
+        self.assertEqual(broken_rules(closed, conflict, "java"), {"lead fails with ModeConflict"})
+
     def test_a_rival_shows_that_a_fast_lock_is_passed_on(self):
         for begin, rules in (0.5, set()), (4.5, {"a lock is passed on while its block runs"}), (6, set()):
             rival = {"rival": (begin, begin, {"name": programs.FAST})}

@@ -82,6 +82,8 @@ func nameOf(err error) string {
 		return "Unavailable"
 	case errors.As(err, &failure) && failure.Reason == "CLOSED":
 		return "Closed"
+	case errors.As(err, &failure) && failure.Reason == "MODE_CONFLICT":
+		return "ModeConflict"
 	}
 	return fmt.Sprintf("%T", err)
 }
