@@ -136,8 +136,6 @@ class Trial(contextlib.ExitStack):
         self.bed = Bed(nodes=3, options=["--redis", ",".join(server.address for server in servers)])
         self.bed.programs = dict.fromkeys(self.bed.nodes, self.daemon)
         self.enter_context(self.bed)
-        for i in self.bed.nodes:
-            self.bed.fast_tier(i)
         (self.queue, *_), self.names = names_by_server(Direct(self).actor, self.failing, 200)
 
     def start_worker(self, kind, first_lock):

@@ -156,7 +156,6 @@ class Changes(Case):
     def test_resharding_under_load_loses_no_lock(self):
         self.cluster = self.enterContext(RedisCluster(has_replicas=True))
         bed = self.enterContext(Bed(nodes=1, options=["--redis", self.cluster.address]))
-        bed.fast_tier(1)  # waits until the node has started
         holder, workers = self.actor(ttl_ms=9000), [self.actor() for _ in range(3)]
         held, hot = sorted(f"held/{i}" for i in range(60)), [f"hot/{i}" for i in range(4)]
         for name in held + hot:
@@ -203,7 +202,6 @@ class Changes(Case):
         token = holder.acquire("L", LONG_MS)
         primary, key, _ = self.cluster.find("L")
         bed = self.enterContext(Bed(nodes=1, options=["--redis", primary.address]))
-        bed.fast_tier(1)  # waits until the node has started
         self.assertEqual(listed(bed, ""), ["L"])
         waiter, replica = self.actor(primary.address), self.cluster.replicas[primary]
         waiter.tell(f"acquire L {LONG_MS}")

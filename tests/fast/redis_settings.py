@@ -34,8 +34,6 @@ class Case(unittest.TestCase):
         bed = Bed(nodes=nodes, options=[*node_options(servers, **settings), *more], http=True)
         self.http = bed.http[1]
         self.enterContext(bed)
-        for i in bed.nodes:  # a client with its own servers asks once, and a gateway that still starts checks nothing
-            bed.fast_tier(i)
         return bed
 
     def metrics(self):

@@ -56,7 +56,6 @@ class Sentinels(unittest.TestCase):
     def test_a_gateway_logs_it(self):
         self.old_primary.kill()
         bed = self.enterContext(Bed(nodes=1, options=node_options("shard", sentinels=self.both)))
-        bed.fast_tier(1)
         bed.lock(1).Describe(name="L", tier=FAST)
         wait_for(lambda: f"Sentinel {self.bad.address} names {self.old_primary.address}" in bed.log(1), "the log line")
 

@@ -69,6 +69,9 @@ class Bed:
             for i in self.nodes:
                 self.start(i, "--bootstrap")
             self.leader()
+            for i in self.nodes:
+                if "--redis" in (*self.options, *self.own_options.get(i, [])) and not self.box:
+                    self.await_gateway(i)
         except BaseException:
             self.__exit__()
             raise
@@ -238,8 +241,8 @@ class Bed:
             return None
         return wait_for(look, "a leader", patience)
 
-    def fast_tier(self, i):
-        """GetFastTier, once the gateway has started: it first needs the leader's word on the cluster's Redis."""
+    def await_gateway(self, i):
+        """A gateway refuses calls of the fast tier until the leader has told it the cluster's Redis."""
         from .calls import error_of  # only here, since it needs grpcio
 
         def has_started():
@@ -248,6 +251,9 @@ class Bed:
             return not is_unreachable and reason != "NODE_STARTING"
 
         wait_for(has_started, "the start of the gateway")
+
+    def fast_tier(self, i):
+        self.await_gateway(i)
         return self.lock(i).GetFastTier()
 
     def converged(self, patience=60):

@@ -32,7 +32,6 @@ class EndlessWaits(unittest.TestCase):
     def test_a_fast_lock_is_granted_after_its_holder(self):
         redis = self.enterContext(Redis())
         bed = self.enterContext(Bed(nodes=1, options=["--redis", redis.address]))
-        bed.fast_tier(1)
         bed.tool("acquire", "L", "--tier", "fast", "--wait", "forever", "--hold-session", f"{self.dir}/holder")
         waiter = self.start(bed, "run", "L", "--tier", "fast", "--timeout", "60s", "--", "true")
         bed.tool("run", "L", "--tier", "fast", "--wait", "1s", "--", "true", code=75)

@@ -14,7 +14,6 @@ class Library(unittest.TestCase):
         redis = self.enterContext(Redis())
         bed = self.enterContext(Bed(1, certs=Certs(str(folder)),
                                     options=["--disk-reserve=4MiB", "--bootstrap-wait=0", "--redis", redis.address]))
-        bed.fast_tier(1)
         session = bed.lock(1).create_session()
         for tier in "STRICT", "FAST":
             bed.lock(1).Acquire(PATIENCE, session_id=session, name="held", tier=tier, wait_ms=50000)

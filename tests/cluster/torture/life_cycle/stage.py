@@ -58,7 +58,6 @@ class Stage(contextlib.ExitStack):
         with contextlib.ExitStack() as stack:
             redis = stack.enter_context(Redis())
             self.bed = stack.enter_context(Bed(nodes=1, options=["--redis", redis.address]))
-            self.bed.fast_tier(1)
             self.players = {package: stack.enter_context(Player(package, self.bed.endpoints(), self.plays))
                             for package in packages}
             # grpcio would fall behind, and so would the operator.
