@@ -1,5 +1,6 @@
-"""What the renewals of one client's fast locks cost Redis, and the other clients."""
+"""What the renewals of one client's fast locks cost that client, Redis and the other clients."""
 import subprocess
+import time
 from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,22 +15,30 @@ from .generator import Figures, Load, ToolLoad
 from .held_locks import await_locks, environment_of, fill_ms_of
 from .library import AGAINST, THIS_TREE, programs_of
 from .servers import Nodes, Redis
-from .table import in_turns, open_loop, play_runs, print_medians
+from .table import Run, in_turns, open_loop, play_runs, print_medians
 
 THROUGH_GATEWAY = "gateway"  # in place of Redis's address
 OTHER_CLIENTS = 20
-COLUMNS = {"p50 ms": ".2f", "p99 ms": ".2f", "p99 ms through the gateway": ".2f", "server cores": ".3f"}
+COLUMNS = {"p50 ms": ".2f", "p99 ms": ".2f", "p99 ms through the gateway": ".2f", "server cores": ".3f",
+           "holder cores": ".3f"}
 
 
 @contextmanager
-def one_holder(options: Namespace, library: str, servers: str, fill_ms: int = 0, endpoints: str = "") -> Iterator[None]:
+def one_holder(options: Namespace, library: str, servers: str, fill_ms: int = 0,
+               endpoints: str = "") -> Iterator[rig.Process]:
     with rig.Process(*ENDS_WITH_US, f"{PROGRAMS}/idle", f"--ttl-ms={ttl_ms_of(options)}", f"--fill-ms={fill_ms}",
                      servers, 1, options.locks, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                      env=environment_of(library, None) | {"FENCELOCK_ENDPOINTS": endpoints}) as holder:
         await_locks(holder, library)
-        yield
+        yield holder
         if holder.poll() is not None:
             raise SystemExit("a held fast lock was lost")
+
+
+def play_beside(holder: rig.Process, others: Run) -> Figures:
+    before_s, began = rig.cpu_seconds(holder.pid), time.monotonic()
+    [figures] = play_runs(others)
+    return figures | {"holder cores": (rig.cpu_seconds(holder.pid) - before_s) / (time.monotonic() - began)}
 
 
 def measure(options: Namespace, part: str, library: str, daemon: str) -> Figures:
@@ -38,13 +47,13 @@ def measure(options: Namespace, part: str, library: str, daemon: str) -> Figures
         others = open_loop(Load(redis, OTHER_CLIENTS, ttl_ms_of(options)), 2 * options.rate, options.seconds)
         if part != "gateway":
             fill_ms = fill_ms_of(options.locks, TTL_MS) if part == "all-ages" and not options.brief else 0
-            with one_holder(options, library, redis.endpoints(), fill_ms):
-                return play_runs(others)[0]
+            with one_holder(options, library, redis.endpoints(), fill_ms) as holder:
+                return play_beside(holder, others)
         with Nodes(1, program=daemon, options=["--redis", redis.endpoints()]) as node:
             node.client_settings["FENCELOCK_REDIS"] = THROUGH_GATEWAY
-            with one_holder(options, library, THROUGH_GATEWAY, endpoints=node.endpoints()):
+            with one_holder(options, library, THROUGH_GATEWAY, endpoints=node.endpoints()) as holder:
                 neighbours = ToolLoad(node, options.seconds, "--tier=fast", "--rate", 2 * options.rate)
-                return play_runs(others)[0] | {"p99 ms through the gateway": neighbours.finish()["p99 ms"]}
+                return play_beside(holder, others) | {"p99 ms through the gateway": neighbours.finish()["p99 ms"]}
 
 
 @scenario(None, seconds=10, rounds=3, parts="all-ages,at-once,gateway", locks=30000, rate=500, daemon=False,
