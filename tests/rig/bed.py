@@ -11,6 +11,7 @@ import resource
 import shutil
 import sys
 import tempfile
+import time
 
 from .daemon import Daemon
 from .netbox import Netbox
@@ -18,6 +19,8 @@ from .paths import DAEMON, TOOL
 from .ports import free_address, free_port
 from .processes import Process, run
 from .waiting import wait_for
+
+SILENT_S = 3  # a voter counts as reachable for this time after its last gossip (src/raft/member_health.c)
 
 
 class Node:
@@ -255,6 +258,14 @@ class Bed:
     def fast_tier(self, i):
         self.await_gateway(i)
         return self.lock(i).GetFastTier()
+
+    def await_gossip(self):
+        """Until each voter has heard the state that the others have now. For example, a node hands its clients over
+        only once it has heard that another one is ready. No call shows that, but the gossip of a reachable voter
+        is recent."""
+        time.sleep(SILENT_S)
+        for i in self.nodes:
+            wait_for(lambda i=i: all(member.reachable for member in self.lock(i).Status().nodes[0].members), "gossip")
 
     def converged(self, patience=60):
         """Waits until all live nodes are at one index with one hash."""

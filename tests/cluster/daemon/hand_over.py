@@ -24,6 +24,12 @@ def await_goaway(link):
 
 
 class HandOver(unittest.TestCase):
+    def ready_cluster(self, nodes=3):
+        bed = self.enterContext(Bed(nodes, http=True))
+        wait_for(lambda: all(ask_http(port, "/readyz").status == 200 for port in bed.http.values()), "ready nodes")
+        bed.await_gossip()
+        return bed
+
     def connect(self, address):
         """Returns when the server has answered."""
         link = self.enterContext(socket.create_connection(address.split(":"), PATIENCE))
@@ -34,7 +40,7 @@ class HandOver(unittest.TestCase):
         return [self.connect(address) for _ in range(size)]
 
     def test_a_leader_steps_down_first_and_serves_its_clients_until_their_turn(self):
-        bed = self.enterContext(Bed(nodes=3, http=True))
+        bed = self.ready_cluster()
         leader = bed.leader()
         node = bed.nodes[leader].process
         holders = [self.enterContext(Holders(endpoints, 12, bed.environment())).start().await_locks()
@@ -73,10 +79,9 @@ class HandOver(unittest.TestCase):
         self.assertEqual(gateway.wait(PATIENCE), 128 + signal.SIGTERM)
 
     def test_a_stopping_voter_fails_each_check_except_the_watch_of_its_clients(self):
-        bed = self.enterContext(Bed(nodes=3, http=True))
+        bed = self.ready_cluster()
         leader = bed.leader()
         stopped = leader % 3 + 1
-        wait_for(lambda: all(ask_http(port, "/readyz").status == 200 for port in bed.http.values()), "ready nodes")
         first, *_ = self.crowd_at(bed.endpoints([stopped]))
         bed.nodes[stopped].process.terminate()
         await_goaway(first)
@@ -94,7 +99,7 @@ class HandOver(unittest.TestCase):
         wait_for(lambda: bed.tool("status", "--check", check=False).returncode == 0, "a healthy status")
 
     def test_few_clients_leave_at_once(self):
-        bed = self.enterContext(Bed(nodes=3))
+        bed = self.ready_cluster()
         self.crowd_at(bed.endpoints([1]), 50)
         self.assertEqual(bed.terminate(1), 0)
         self.assertNotIn(BEGUN, bed.log(1))
@@ -106,7 +111,7 @@ class HandOver(unittest.TestCase):
         self.assertNotIn(BEGUN, bed.log(1))
 
     def test_nodes_that_all_stop_do_not_wait_for_each_other(self):
-        bed = self.enterContext(Bed(nodes=2))
+        bed = self.ready_cluster(2)
         for i in bed.nodes:
             self.crowd_at(bed.endpoints([i]))
         for node in bed.nodes.values():
@@ -116,7 +121,7 @@ class HandOver(unittest.TestCase):
             self.assertEqual(BEGUN in bed.log(i), CUT_SHORT in bed.log(i))
 
     def check_waiter_keeps_its_place(self, n_others):
-        bed = self.enterContext(Bed(nodes=3))
+        bed = self.ready_cluster()
         leader = bed.leader()
         stopped, stub = leader % 3 + 1, bed.lock(leader)
         holder = stub.create_session()
@@ -133,6 +138,7 @@ class HandOver(unittest.TestCase):
         self.addCleanup(stub.future("Acquire", None, **requests["late"]).cancel)
         wait_for(lambda: queue() == ["early", "late"], "the second wait")
         self.assertEqual(bed.terminate(stopped), 0)
+        self.assertEqual(BEGUN in bed.log(stopped), n_others > 0)
         self.assertEqual(broken.code(), grpc.StatusCode.UNAVAILABLE)
         stub.Acquire(session_id=holder, name="after")  # a cancel would precede it in the log
         self.assertEqual(queue(), ["early", "late"])

@@ -45,6 +45,7 @@ class Deployment(contextlib.ExitStack):
                         [self.bed.nodes[i].process for i in (self.first, *self.others)])
         for server in self.servers:
             self.await_ready(server)
+        self.bed.await_gossip()
         self.gather_crowd()
 
     def start_gateway(self, grpc, http):
