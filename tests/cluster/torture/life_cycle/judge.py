@@ -29,7 +29,7 @@ class Judge:
     def results(self):
         for call in self.find(*ERRORS):
             allowed = {"", "ok"} | ERRORS[call.what]
-            if call.what in ("lock", "resign", "force") and (self.program.is_fragile or call.lease not in ("", "0")):
+            if self.may_be_unavailable(call):
                 allowed.add("Unavailable")
             if self.package == "asyncio" and call.inside:  # a loss or a cancellation ends the task of a block
                 allowed.add("Cancelled")
@@ -143,6 +143,16 @@ class Judge:
         if any(grant.cause == FORCED for grant in grants):
             return NEVER
         return min((grant.end for grant in grants), default=NEVER)
+
+    def may_be_unavailable(self, call):
+        """A force release is sent only once, so it fails whenever its client leaves a paused node, however long the
+        timeout is. A lock passes on the error of a call in its block."""
+        if call.what != "lock":
+            return call.what == "force" or call.what == "resign" and self.program.is_fragile
+        tokens = {run.token for run in self.find("block", "hold", of=call.key)}
+        has_failed_inside = any(each.token in tokens if each.what == "force" else call.key in each.inside.split(",")
+                                for each in self.find("force", "lock", result="Unavailable"))
+        return self.program.is_fragile or call.lease != "0" or has_failed_inside
 
     def may_be_cancelled(self, call):
         """The loss of an outer lock cancels it too, and the cancellation of an inner lock is its error."""

@@ -94,6 +94,16 @@ class Stories(unittest.TestCase):
         self.assertEqual(broken_rules(LEAD, conflict, "go"), {"lead gives up without a reason"})
         self.assertEqual(broken_rules(closed, conflict, "java"), {"lead fails with ModeConflict"})
 
+    def test_a_patient_lock_is_unavailable_only_through_a_call_in_its_block(self):
+        failed, alarm = {"result": "Unavailable"}, {"lock fails with Unavailable"}
+        nested = BLOCK | {"lock2": (2, 3, BLOCK["lock"][2] | failed | {"lease": "1000", "inside": "lock"})}
+        self.assertEqual(broken_rules(BLOCK, {"lock": failed}), alarm)
+        self.assertEqual(broken_rules(FORCE, {"lock": failed, "force": failed}), set())
+        self.assertEqual(broken_rules(FORCE, {"lock": failed, "force": failed | {"token": "2"}}), alarm)
+        self.assertEqual(broken_rules(nested, {"lock": failed}), set())
+        self.assertEqual(broken_rules(nested, {"lock": failed, "lock2": {"inside": ""}}), alarm)
+        self.assertEqual(broken_rules(nested, {"lock": failed, "lock2": {"lease": "0"}}), alarm)
+
     def test_a_rival_shows_that_a_fast_lock_is_passed_on(self):
         for begin, rules in (0.5, set()), (4.5, {"a lock is passed on while its block runs"}), (6, set()):
             rival = {"rival": (begin, begin, {"name": programs.FAST})}
