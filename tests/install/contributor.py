@@ -313,6 +313,17 @@ class Lint(SmallProject):
         self.assertIn("git fetch --unshallow", self.call("scripts/lint-new", code=1, FENCELOCK_BUILD="build").stderr)
 
 
+class CondaEnv(SmallProject):
+    copied = ("scripts/conda-env",)
+
+    def test_a_failed_installation_names_its_cause_and_is_not_kept(self):
+        self.write("bin/micromamba", "#!/bin/sh\nmkdir \"$4\"\necho the disk is full\nexit 1\n").chmod(0o755)
+        variables = {"PATH": f"{self.tree}/bin:{os.environ['PATH']}", "XDG_CACHE_HOME": str(self.tree)}
+        for _ in range(2):
+            failed = self.call("scripts/conda-env", "go=1", code=1, **variables)
+            self.assertEqual(failed.stderr, "the disk is full\ncannot install go=1 from conda-forge\n")
+
+
 class SeededBugs(SmallProject):
     copied = "tests/seeded/edit", "tests/seeded/seed", "src/raft/rules.h"
 
