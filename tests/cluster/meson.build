@@ -170,7 +170,7 @@ foreach path, needs : cluster_tests
         args: files(path + '.py'),
         env: rig_environment,
         depends: [fencelock_tool, fencelockd, needs],
-        suite: 'cluster', timeout: 900)
+        suite: 'cluster', timeout: 450)
 endforeach
 
 # In these, many TLS handshakes or thousands of kills must be over before a lease ends.
@@ -233,7 +233,7 @@ foreach name, spec : {
         args: spec[0],
         env: rig_environment,
         depends: [fencelock_tool, fencelockd, spec[1]],
-        suite: ['cluster', spec[2]], timeout: 'long' in spec ? 1800 : 900,
+        suite: ['cluster', spec[2]], timeout: 'long' in spec ? 1800 : 450,
         is_parallel: name not in need_idle_machine)
 endforeach
 
