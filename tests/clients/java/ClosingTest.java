@@ -13,8 +13,11 @@ import dev.fencelock.LockOptions;
 import dev.fencelock.LockTimeout;
 import dev.fencelock.TestNode;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Predicate;
 import org.junit.AfterClass;
 import org.junit.Rule;
 import org.junit.Test;
@@ -133,6 +136,51 @@ public class ClosingTest {
                 assertEquals(isCancelled, other.describe(promised).holders().isEmpty());
                 assertEquals(!isReturned.get(), other.describe(awaited).holders().isEmpty());
             }
+        }
+    }
+
+    /** The application's stage runs before the library's own. The delay moves towards the moment of the grant. */
+    @Test
+    public void aLeaseEndsIfAStageOfItsAbandonedFutureClosesTheClient() throws Exception {
+        List<Predicate<CompletableFuture<Lock>>> waysToGiveUp = List.of(
+            answer -> answer.cancel(false),
+            answer -> answer.completeExceptionally(new TimeoutException()), // as orTimeout() does
+            answer -> answer.complete(null)); // as completeOnTimeout() does
+        double delayNanos = 500_000;
+        try (var other = new Client(options())) {
+            for (int i = 0; i < 120; i++) {
+                String name = "staged/" + i;
+                var client = new Client(options());
+                client.describe(name);
+                var answer = client.acquireAsync(name, ZERO, new LockOptions().lease(HOUR));
+                var closed = answer.handle((lock, failure) -> {
+                    client.close();
+                    return null;
+                });
+                LockSupport.parkNanos((long) delayNanos);
+                boolean isGivenUp = waysToGiveUp.get(i % waysToGiveUp.size()).test(answer);
+                closed.get();
+                assertEquals(name, isGivenUp, other.describe(name).holders().isEmpty());
+                delayNanos *= isGivenUp ? 1.1 : 0.8;
+            }
+        }
+    }
+
+    @Test
+    public void aStageOfACancelledWaitForALeaseCanCloseTheClient() throws Exception {
+        try (var other = new Client(options())) {
+            Lock blocker = other.acquire("queued", ZERO);
+            var client = new Client(options());
+            var answer = client.acquireAsync("queued", HOUR, new LockOptions().lease(HOUR));
+            ClientTest.waitFor(() -> !other.describe("queued").waiters().isEmpty());
+            var closed = answer.handle((lock, failure) -> {
+                client.close();
+                return null;
+            });
+            answer.cancel(false);
+            closed.get();
+            blocker.close();
+            assertEquals(List.of(), other.describe("queued").holders());
         }
     }
 }

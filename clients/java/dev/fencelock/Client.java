@@ -23,7 +23,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
@@ -63,11 +62,11 @@ public final class Client implements AutoCloseable {
     final Listeners listeners = new Listeners();
     final Duration ttl;
     final Map<FencedLock.Owner, FencedLock.Entries> entries = new ConcurrentHashMap<>();
+    /** The futures of leases whose IDs only the grant tells, until the grant is delivered or abandoned. */
+    final Map<LockRequest, CompletableFuture<Lock>> promisedLeases = new ConcurrentHashMap<>();
     private final long number = NUMBERS.incrementAndGet();
     private final Handle handle;
-    private final Duration timeout;
     private final BiConsumer<ClientState, FencelockException> onState;
-    private final Set<CompletableFuture<?>> cleanups = ConcurrentHashMap.newKeySet();
     private final Map<Thread, CompletableFuture<Void>> closes = new ConcurrentHashMap<>();
     private final Call end = new Call();
     private volatile Thread closer;
@@ -83,8 +82,7 @@ public final class Client implements AutoCloseable {
     }
 
     public Client(ClientOptions options) {
-        timeout = required(options, "options").timeout();
-        ttl = options.ttl();
+        ttl = required(options, "options").ttl();
         onState = options.onState;
         var client = new PointerByReference();
         try (var memory = new CallMemory()) {
@@ -108,8 +106,7 @@ public final class Client implements AutoCloseable {
         if (closer != null && listeners.isCaller())
             return; // the first call waits for this listener
         whenClosedBy(Thread.currentThread()).complete(null);
-        CompletableFuture.allOf(cleanups.toArray(CompletableFuture<?>[]::new))
-            .completeOnTimeout(null, timeout.toMillis(), TimeUnit.MILLISECONDS).join();
+        promisedLeases.forEach(LockRequest::abandonIfGivenUp);
         handle.runAlone(client -> {
             if (closer != null)
                 return;
@@ -348,12 +345,6 @@ public final class Client implements AutoCloseable {
     /** Completes when this thread calls close(), first or later. The close must then not wait for its work. */
     CompletableFuture<Void> whenClosedBy(Thread thread) {
         return closes.computeIfAbsent(thread, key -> new CompletableFuture<>());
-    }
-
-    /** The cleanup must wait for neither the network nor the application. */
-    void finishBeforeClose(CompletableFuture<?> cleanup) {
-        cleanups.add(cleanup);
-        cleanup.thenRun(() -> cleanups.remove(cleanup));
     }
 
     /** False: the close has begun, so the step did not run. */

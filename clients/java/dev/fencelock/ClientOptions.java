@@ -117,10 +117,6 @@ public final class ClientOptions {
         return ttlMs != 0 ? Duration.ofMillis(ttlMs) : DEFAULT_TTL;
     }
 
-    Duration timeout() {
-        return Duration.ofMillis(timeoutMs != 0 ? Integer.toUnsignedLong(timeoutMs) : 5000);
-    }
-
     NativeClientOptions toNative(CallMemory memory) {
         var options = new NativeClientOptions();
         options.name = name;

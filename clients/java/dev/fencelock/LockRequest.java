@@ -126,26 +126,36 @@ final class LockRequest {
         client.listeners.reserveThread();
         send(false);
         var answer = new CompletableFuture<Lock>();
-        var returned = new CompletableFuture<Void>();
+        if (drawsLeaseId())
+            client.promisedLeases.put(this, answer);
         call.whenCompleteAsync((pointer, failure) -> {
             if (failure != null) {
-                returned.complete(null);
                 answer.completeExceptionally(failure);
-                return;
+            } else {
+                Lock lock = adoptOnce(pointer);
+                if (answer.isDone() || !answer.complete(lock)) // even a failing complete() may run the application's stages
+                    abandon(lock);
             }
-            Lock lock = adopt(pointer);
-            if (answer.isDone() || !answer.complete(lock)) // even a failing complete() may run the application's stages
-                abandon(lock);
-            returned.complete(null);
+            client.promisedLeases.remove(this);
         }, this::runAnswer);
         answer.whenComplete((lock, failure) -> {
-            if (lock != null)
-                return;
-            cancel(); // also after cancel() and orTimeout()
-            if (drawsLeaseId())
-                client.finishBeforeClose(returned);
+            if (lock == null)
+                cancel(); // also after cancel() and orTimeout()
         });
         return answer;
+    }
+
+    /**
+     * For a client that is about to close. It cannot rely on our stage of the answer, which may run on another thread, and
+     * after the application's stages. Waits for neither the network nor the application.
+     */
+    void abandonIfGivenUp(CompletableFuture<Lock> answer) {
+        boolean isGivenUp = answer.isDone() && (answer.isCompletedExceptionally() || answer.join() == null);
+        if (!isGivenUp)
+            return;
+        cancel();
+        if (call.failure() == null)
+            abandon(adoptOnce(call.join()));
     }
 
     CompletableFuture<Loss> whenLost(Lock lock) {
@@ -230,6 +240,11 @@ final class LockRequest {
         return lock;
     }
 
+    /** The thread of the answer and a closing thread may both get here. */
+    private synchronized Lock adoptOnce(Pointer pointer) {
+        return granted.isDone() ? granted.join() : adopt(pointer);
+    }
+
     private void cancel() {
         forget();
         client.cancel(call);
@@ -252,8 +267,11 @@ final class LockRequest {
         return lock;
     }
 
-    /** Under a lease ID that the caller gave, another process may be working. */
-    private void abandon(Lock lock) {
+    /**
+     * Under a lease ID that the caller gave, another process may be working. A second caller returns only when the first one has
+     * started the release.
+     */
+    private synchronized void abandon(Lock lock) {
         if (terms.lease_id != null)
             lock.free();
         else
