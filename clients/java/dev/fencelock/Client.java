@@ -26,6 +26,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Function;
@@ -106,14 +107,10 @@ public final class Client implements AutoCloseable {
         if (closer != null && listeners.isCaller())
             return; // the first call waits for this listener
         whenClosedBy(Thread.currentThread()).complete(null);
-        promisedLeases.forEach(LockRequest::abandonIfGivenUp);
-        handle.runAlone(client -> {
-            if (closer != null)
-                return;
-            closer = Thread.currentThread();
-            listeners.beginClose();
-            end.start((n, error) -> C.fl_client_close_async(client, Call.DONE, n));
-        });
+        if (beginClose()) {
+            promisedLeases.forEach(LockRequest::settleBeforeClose);
+            handle.run(client -> end.start((n, error) -> C.fl_client_close_async(client, Call.DONE, n)));
+        }
         end.result();
         Election.endAll(this);
         LockRequest.forgetAll(this);
@@ -354,6 +351,19 @@ public final class Client implements AutoCloseable {
                 step.run();
             return closer == null;
         });
+    }
+
+    /** No request starts afterwards. False: an earlier call has begun the close. */
+    private boolean beginClose() {
+        var isFirst = new AtomicBoolean();
+        handle.runAlone(client -> {
+            if (closer != null)
+                return;
+            closer = Thread.currentThread();
+            listeners.beginClose();
+            isFirst.set(true);
+        });
+        return isFirst.get();
     }
 
     private <T> T whileOpen(Function<Pointer, T> function) {
