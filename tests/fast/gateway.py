@@ -102,6 +102,21 @@ class Gateway(unittest.TestCase):
         self.assertEqual(self.redis("GET", LOCK + "repeated").split()[3], str(second))
         present.leave()
 
+    def test_a_stream_withdraws_a_grant_that_follows_the_refusal_of_its_request(self):
+        stream = Stream(self.bed, 1)
+        stream.acquire("unwanted", 1)
+        token = stream.hear("acquired").response.fast_token
+        stream.acquire("unwanted", 2)
+        self.assertFalse(stream.hear("acquired").response.granted)
+        stream.say(release=dict(name="unwanted", request_id=1, fast_token=token))
+        stream.hear("released")
+        stream.acquire("unwanted", 2)
+        self.assertTrue(stream.hear("acquired").response.granted)
+        self.assertFalse(self.is_free("unwanted"))
+        stream.say(cancel=dict(request_id=2, tier=lock_pb2.FAST, withdraw=True))
+        wait_for(lambda: self.is_free("unwanted"))
+        stream.leave()
+
     def test_a_unary_call_gets_the_same_grant_at_another_gateway(self):
         session = self.bed.lock(1).create_session(ttl_ms=60000)
         first, second = (self.bed.lock(i).Acquire(session_id=session, name="unary", tier=FAST, request_id=1) for i in (1, 2))

@@ -3,6 +3,7 @@ package session
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
@@ -60,4 +61,39 @@ func TestAGatewayThatAsksForFastLocksIsNotSilent(t *testing.T) {
 	s.at(2000, response{FastHoldsWanted: &wire.Empty{}}, "FastHolds")
 	s.at(3999, nil, "")
 	s.at(4000, nil, "keep")
+}
+
+func TestAFastGrantAfterTheRefusalOfItsRequestIsWithdrawn(t *testing.T) {
+	s, strict := newWaiter(t)
+	s.at(600, grant(strict), "granted")
+	r := &Request{Owner: s, Wanted: wire.AcquireRequest{Tier: wire.Fast, Wait: time.Minute}}
+	answer := func(id uint64, answer wire.AcquireResponse) response {
+		return response{Acquired: &wire.Acquired{RequestID: id, Response: answer}}
+	}
+	granted := wire.AcquireResponse{Granted: true, FastToken: 9}
+	s.at(700, func() { s.Acquire(r) }, "Acquire")
+	id := r.Wanted.RequestID
+	s.untilSecondStream()
+	s.at(6200, func() { s.Withdraw(r) }, "")
+	s.at(6300, s.fromKept(ack(1)), "drop Heartbeat Acquire Cancel") // this stream now has the request twice
+	s.at(6310, answer(id, wire.AcquireResponse{Cause: wire.Cancelled}), "ended:CANCELLED")
+	s.at(6310, answer(id, wire.AcquireResponse{Cause: wire.Cancelled}), "")
+
+	s.at(6320, answer(id, granted), "Withdraw")
+	if cancel := s.last.Cancel; cancel.RequestID != id || cancel.Tier != wire.Fast {
+		t.Fatal("the withdrawal is", cancel)
+	}
+	s.at(6330, answer(id+1, granted), "") // of another program
+	s.at(6340, s.Close, "Close")
+	s.at(6350, answer(id, granted), "")
+}
+
+func TestARepeatedGrantOfAHeldFastLockIsNotWithdrawn(t *testing.T) {
+	s, _ := newWaiter(t)
+	r := &Request{Owner: s, Wanted: wire.AcquireRequest{Tier: wire.Fast}}
+	s.at(600, func() { s.Acquire(r) }, "Acquire")
+	granted := response{Acquired: &wire.Acquired{RequestID: r.Wanted.RequestID,
+		Response: wire.AcquireResponse{Granted: true, FastToken: 9}}}
+	s.at(610, granted, "granted")
+	s.at(620, granted, "")
 }

@@ -294,6 +294,15 @@ func (s *Session) lose(r *Request, loss fault.Loss, err error) {
 	s.finish(r, err)
 }
 
+// Redis does not remember a refusal, so the repetition of a fast request can be granted after its first copy was refused.
+// The heartbeats would renew that lock for as long as the session lives. A release would need the name.
+func (s *Session) withdrawIfOrphan(m *wire.Acquired) {
+	isFastGrant := m.Response.Granted && m.Response.Token == 0
+	if isFastGrant && s.requests[m.RequestID] == nil && s.isOwn(m.RequestID) && !s.isCloseSent {
+		s.stream.Send(wire.SessionRequest{Cancel: &wire.Cancel{RequestID: m.RequestID, Tier: wire.Fast, Withdraw: true}})
+	}
+}
+
 func (s *Session) acquired(r *Request, answer *wire.AcquireResponse) {
 	switch {
 	case !r.is(waiting) && !r.is(cancelling), r.isHeldBack(): // a repeated answer
@@ -454,7 +463,6 @@ func (s *Session) reconcile(m *wire.Opened) {
 	}
 }
 
-// Requests of other programs that share the session are no orphans.
 func (s *Session) markKnown(id uint64) (isOrphan bool) {
 	if r := s.requests[id]; r != nil {
 		if r.round != s.round {
@@ -463,5 +471,8 @@ func (s *Session) markKnown(id uint64) (isOrphan bool) {
 		r.known++
 		return false
 	}
-	return id > s.firstID && id <= s.lastID
+	return s.isOwn(id)
 }
+
+// Requests of other programs that share the session are no orphans.
+func (s *Session) isOwn(id uint64) bool { return id > s.firstID && id <= s.lastID }

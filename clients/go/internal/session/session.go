@@ -222,6 +222,7 @@ func (s *Session) Receive(m *wire.SessionResponse) {
 	case m.Ack != nil && s.awaitsAck && m.Ack.Seq == s.seq:
 		s.acknowledged()
 	case m.Acquired != nil:
+		s.withdrawIfOrphan(m.Acquired)
 		s.acquired(s.requests[m.Acquired.RequestID], &m.Acquired.Response)
 	case m.Released != nil && s.requests[m.Released.RequestID].is(releasing):
 		s.finish(s.requests[m.Released.RequestID], nil)
