@@ -114,7 +114,7 @@ class Gateway(unittest.TestCase):
         self.assertTrue(stream.hear("acquired").response.granted)
         self.assertFalse(self.is_free("unwanted"))
         stream.say(cancel=dict(request_id=2, tier=lock_pb2.FAST, withdraw=True))
-        wait_for(lambda: self.is_free("unwanted"))
+        wait_for(lambda: self.is_free("unwanted"), "the withdrawn lock stays")
         stream.leave()
 
     def test_a_unary_call_gets_the_same_grant_at_another_gateway(self):

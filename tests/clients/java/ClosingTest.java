@@ -1,6 +1,5 @@
 import static java.time.Duration.ZERO;
 import static java.util.concurrent.TimeUnit.SECONDS;
-import static java.util.stream.Collectors.toSet;
 import static org.junit.Assert.assertEquals;
 import static org.junit.Assert.assertThrows;
 
@@ -8,21 +7,17 @@ import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
 import dev.fencelock.Election;
 import dev.fencelock.ElectionOptions;
-import dev.fencelock.FencelockException;
 import dev.fencelock.Lock;
 import dev.fencelock.LockLost;
 import dev.fencelock.LockOptions;
 import dev.fencelock.LockTimeout;
-import dev.fencelock.NameInfo;
 import dev.fencelock.TestNode;
 import java.time.Duration;
-import java.util.HashMap;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Predicate;
-import java.util.stream.Stream;
 import org.junit.AfterClass;
 import org.junit.Rule;
 import org.junit.Test;
@@ -167,42 +162,6 @@ public class ClosingTest {
                 closed.get();
                 assertEquals(name, isGivenUp, other.describe(name).holders().isEmpty());
                 delayNanos *= isGivenUp ? 1.1 : 0.8;
-            }
-        }
-    }
-
-    @Test
-    public void aLeaseEndsOrReachesItsCallerIfItsFutureIsCancelledAfterTheClose() throws Exception {
-        double delayNanos = 500_000;
-        try (var other = new Client(options())) {
-            for (int i = 0; i < 120; i++) {
-                String prefix = "late/" + i + "/";
-                var client = new Client(options());
-                client.describe(prefix);
-                var answers = new HashMap<String, CompletableFuture<Lock>>();
-                for (int k = 0; k < 10; k++)
-                    answers.put(prefix + k, client.acquireAsync(prefix + k, ZERO, new LockOptions().lease(HOUR)));
-                LockSupport.parkNanos((long) delayNanos);
-                client.close();
-                answers.values().removeIf(answer -> answer.cancel(false) || answer.isCompletedExceptionally());
-                assertEquals(answers.keySet(), other.names(prefix).map(NameInfo::name).collect(toSet()));
-                delayNanos *= answers.isEmpty() ? 1.2 : 0.8;
-            }
-        }
-    }
-
-    @Test
-    public void aCloseEndsTheWaitForALeaseAsThatForALock() throws Exception {
-        try (var other = new Client(options())) {
-            other.acquire("ended", ZERO);
-            var client = new Client(options());
-            var errors = Stream.of(new LockOptions(), new LockOptions().lease(HOUR))
-                .map(terms -> client.acquireAsync("ended", HOUR, terms).handle((lock, error) -> (FencelockException) error))
-                .toList();
-            client.close();
-            for (var error : errors) {
-                assertEquals("CLOSED", error.get().reason());
-                assertEquals(errors.get(0).get().toString(), error.get().toString());
             }
         }
     }

@@ -26,7 +26,6 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Function;
@@ -63,8 +62,8 @@ public final class Client implements AutoCloseable {
     final Listeners listeners = new Listeners();
     final Duration ttl;
     final Map<FencedLock.Owner, FencedLock.Entries> entries = new ConcurrentHashMap<>();
-    /** The futures of leases whose IDs only the grant tells, until the grant is delivered or abandoned. */
-    final Map<LockRequest, CompletableFuture<Lock>> promisedLeases = new ConcurrentHashMap<>();
+    /** The futures of leases whose IDs only the grant tells. A close may have to return such a grant. */
+    final Map<LockRequest, CompletableFuture<Lock>> cleanups = new ConcurrentHashMap<>();
     private final long number = NUMBERS.incrementAndGet();
     private final Handle handle;
     private final BiConsumer<ClientState, FencelockException> onState;
@@ -107,10 +106,15 @@ public final class Client implements AutoCloseable {
         if (closer != null && listeners.isCaller())
             return; // the first call waits for this listener
         whenClosedBy(Thread.currentThread()).complete(null);
-        if (beginClose()) {
-            promisedLeases.forEach(LockRequest::settleBeforeClose);
-            handle.run(client -> end.start((n, error) -> C.fl_client_close_async(client, Call.DONE, n)));
-        }
+        if (closer == null) // afterwards it is too late, and the stages of many futures may call this
+            cleanups.forEach(LockRequest::abandonIfGivenUp);
+        handle.runAlone(client -> {
+            if (closer != null)
+                return;
+            closer = Thread.currentThread();
+            listeners.beginClose();
+            end.start((n, error) -> C.fl_client_close_async(client, Call.DONE, n));
+        });
         end.result();
         Election.endAll(this);
         LockRequest.forgetAll(this);
@@ -351,19 +355,6 @@ public final class Client implements AutoCloseable {
                 step.run();
             return closer == null;
         });
-    }
-
-    /** No request starts afterwards. False: an earlier call has begun the close. */
-    private boolean beginClose() {
-        var isFirst = new AtomicBoolean();
-        handle.runAlone(client -> {
-            if (closer != null)
-                return;
-            closer = Thread.currentThread();
-            listeners.beginClose();
-            isFirst.set(true);
-        });
-        return isFirst.get();
     }
 
     private <T> T whileOpen(Function<Pointer, T> function) {

@@ -124,19 +124,19 @@ final class LockRequest {
     CompletableFuture<Lock> future() {
         isAsynchronous = true;
         client.listeners.reserveThread();
+        send(false);
         var answer = new CompletableFuture<Lock>();
         if (drawsLeaseId())
-            client.promisedLeases.put(this, answer); // first: a close sees it, or refuses the request
-        send(false);
+            client.cleanups.put(this, answer);
         call.whenCompleteAsync((pointer, failure) -> {
             if (failure != null) {
-                answer.completeExceptionally(blameClose(failure));
+                answer.completeExceptionally(failure);
             } else {
                 Lock lock = adoptOnce(pointer);
                 if (answer.isDone() || !answer.complete(lock)) // even a failing complete() may run the application's stages
                     abandon(lock);
             }
-            client.promisedLeases.remove(this);
+            client.cleanups.remove(this);
         }, this::runAnswer);
         answer.whenComplete((lock, failure) -> {
             if (lock == null)
@@ -146,15 +146,15 @@ final class LockRequest {
     }
 
     /**
-     * Once the native client has closed, nothing can release the lease, so its future must be decided before. The close cannot
-     * rely on our stage of the future, which may run on another thread, and after the application's stages.
+     * For a client that is about to close. It cannot rely on our stage of the answer, which may run on another thread, and
+     * after the application's stages. Waits for neither the network nor the application.
      */
-    void settleBeforeClose(CompletableFuture<Lock> answer) {
-        client.cancel(call);
-        if (call.failure() != null)
+    void abandonIfGivenUp(CompletableFuture<Lock> answer) {
+        boolean isGivenUp = answer.isDone() && (answer.isCompletedExceptionally() || answer.join() == null);
+        if (!isGivenUp)
             return;
-        CompletableFuture<Boolean> isGivenUp = answer.handle((lock, failure) -> lock == null);
-        if (isGivenUp.completeOnTimeout(false, client.ttl.toMillis(), TimeUnit.MILLISECONDS).join())
+        cancel();
+        if (call.failure() == null)
             abandon(adoptOnce(call.join()));
     }
 
@@ -229,13 +229,6 @@ final class LockRequest {
         } catch (OutOfMemoryError noThread) {
             client.listeners.tell(answer);
         }
-    }
-
-    /** Only {@link #settleBeforeClose} cancels a request whose future is still pending. */
-    private static Throwable blameClose(Throwable failure) {
-        if (failure instanceof FencelockException error && error.reason().equals("CANCELLED"))
-            return new FencelockException(error.code(), "CLOSED", "cancelled, because the client is closed");
-        return failure;
     }
 
     /** A lease without a listener needs no notice, and {@code requests} would keep it in memory until its deadline. */
