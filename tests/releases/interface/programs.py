@@ -7,6 +7,9 @@ import subprocess
 
 from rig import Daemon, Redis, ask_http, free_ports, wait_for, within
 
+# They have items only if the machine is slow: a query is late, or a period of the node's statistics has ended.
+TIMED_LISTS = ".incomplete", ".busiest", ".clients"
+
 
 def accepts(build, program, *words):
     """Whether the last word is an option. The command does not run, because a wrong option follows."""
@@ -36,7 +39,7 @@ def fields(value, path=""):
             yield from fields(inner, f"{path}.{key}")
     elif isinstance(value, list):
         yield f"{path}: list"
-        if not path.endswith(".incomplete"):  # it has items only if the machine is slow
+        if not path.endswith(TIMED_LISTS):
             for inner in value:
                 yield from fields(inner, f"{path}[]")
     else:
