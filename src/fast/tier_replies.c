@@ -151,8 +151,9 @@ static bool has_time_for_errors(const struct fl_fast_hold *hold, uint64_t now_ms
     return hold->errors_ms == 0 || now_ms < hold->wait_until_ms + hold->errors_ms;
 }
 
-/* A release that Redis rejects must report that error before the key expires. A later attempt would
- * find no key, and report the loss of a lock that was held for as long as it was used. */
+/* A release that Redis rejects permanently must report that error before the key expires. A later
+ * attempt would find no key, and report the loss of a lock that was held for as long as it was
+ * used. This is not for temporary errors: a server that is loading may really have lost the key. */
 static void end_release_with_lease(struct fl_fast_hold *hold, uint64_t now_ms)
 {
     uint64_t expiry_ms = hold->until_ms + hold->outlast_ms;
@@ -188,7 +189,8 @@ static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *
     } else if ((fault.action == FL_FAST_TRY_LATER && has_time_for_errors(hold, now_ms)) ||
                hold->state != FL_FAST_WAITING) {
         /* Renewals and releases are retried until the lease has expired. */
-        end_release_with_lease(hold, now_ms);
+        if (fault.action == FL_FAST_REFUSE)
+            end_release_with_lease(hold, now_ms);
         fl_tier__schedule_command(
             tier, hold, now_ms + fl_random_between(&tier->random, RETRY_MS_MIN, RETRY_MS_MAX));
     } else {

@@ -2,6 +2,7 @@
 import os
 import signal
 import socket
+import sys
 import tempfile
 import time
 import unittest
@@ -16,6 +17,18 @@ from rig.redis_deployments import node_options
 
 LONG_MS = 600000
 EVICTS = {"maxmemory": "100mb", "maxmemory_policy": "volatile-lru"}
+FLUSH_AND_STAY_BUSY = ("redis.call('FLUSHALL') local stop = redis.call('TIME')[1] + 5 "
+                       "while tonumber(redis.call('TIME')[1]) < stop do end")
+# Ends as soon as Redis rejects other commands.
+START_BUSY_SCRIPT = r"""
+import socket, sys
+script, probe = (socket.create_connection(("127.0.0.1", int(sys.argv[1]))) for _ in range(2))
+script.sendall(f'EVAL "{sys.argv[2]}" 0\r\n'.encode())
+reply = b""
+while not reply.startswith(b"-BUSY"):
+    probe.sendall(b"PING\r\n")
+    reply = probe.recv(1000)
+"""
 
 
 def run(servers, endpoints, *options, command=("true",)):
@@ -340,6 +353,12 @@ class Changes(Case):
     def test_a_lock_that_vanished_is_lost_even_if_redis_rejects_releases(self):
         redis = self.redis(rename_command=("DEL", ""))
         done = run(redis.address, NO_GATEWAY, "--ttl=1h", command=("redis-cli", "-p", redis.port, "FLUSHALL"))
+        self.assertEqual((done.returncode, "lost" in done.stderr), (76, True))
+
+    def test_a_lock_that_vanished_is_lost_even_if_redis_is_busy_until_after_its_lease(self):
+        redis = self.redis(lua_time_limit=10)
+        done = run(redis.address, NO_GATEWAY, "--ttl=2s", "--timeout=60",
+                   command=(sys.executable, "-c", START_BUSY_SCRIPT, redis.port, FLUSH_AND_STAY_BUSY))
         self.assertEqual((done.returncode, "lost" in done.stderr), (76, True))
 
     def test_a_running_client_follows_a_new_server(self):
