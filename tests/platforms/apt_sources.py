@@ -70,6 +70,17 @@ class Installing(WithMirror):
         self.assertEqual(self.debian.unpacked(), {"jq": "1", "ca-certificates": "1"})
         self.debian.update()
 
+    def test_an_outage_does_not_skip_the_tests_of_valkey(self):
+        self.debian.lacks("valkey-server")
+        for errors in {BACKPORTS: 503}, {"valkey": 503}, {"valkey": 403}, {"/": 503}:
+            self.mirror.errors = errors
+            self.assertRegex(self.debian.install_deps("test-extra", code=100), "(?s)conda-forge.*E: .*valkey-server", errors)
+
+    def test_a_broken_source_does_not_skip_the_tests_of_valkey(self):
+        self.debian.lacks("valkey-server")
+        self.add_own_source("debb typo\n")
+        self.assertIn("debb", self.debian.install_deps("test-extra", code=100))
+
     def test_a_valkey_from_elsewhere_will_do(self):
         self.debian.lacks("valkey-server")
         self.debian.mock("valkey-server", "")
