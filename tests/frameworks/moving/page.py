@@ -77,6 +77,9 @@ OLD_IS_LOCKED = 'is_locked = r.lock("export/42").locked()'
 
 (ELECTION,) = texts.examples("Older form: an election", "python", "docs/reference/python.md")
 LEADER = ELECTION.replace("scheduler/leader", PREFIX + "scheduler/leader")
+(LEAD_PROGRAM,) = texts.examples("Python", "python", "docs/guide/leaders.md")
+LEAD_WORK = re.search(r"(?ms)^def work.*?\n\n", LEAD_PROGRAM)[0]
+UNPREFIXED_LEAD = re.search(r"client\.lead\(.*", LEAD_PROGRAM)[0]
 OLD_LEADER = """
 with r.lock("scheduler/leader", timeout=30) as lock:
     while lock.reacquire():

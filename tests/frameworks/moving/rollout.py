@@ -181,7 +181,7 @@ class JobsByName(JobCases, System):
 
 
 class Leaders(System):
-    STEP_2 = page.recipe("Both locks for a leader")
+    STEP_2, STEP_3 = (page.recipe("Both locks for a leader", index=index) for index in (0, 1))
 
     def await_rounds(self, leader, count=1):
         wanted = leader.runs + count
@@ -196,6 +196,21 @@ class Leaders(System):
             self.assertEqual(second.runs, 0)
             first.stop()
             self.await_rounds(second).stop()
+
+    def lead_beside_step_2(self, call):
+        """Returns whether the replica of step 3 has worked, instead of joining the queue."""
+        self.await_rounds(self.replica(self.STEP_2).start())
+        second = self.replica(f"{page.LEAD_WORK}with contextlib.suppress(fencelock.Error): {call}").start()
+        self.addCleanup(second.client.close)
+        wait_for(lambda: second.runs or self.client.describe(page.PREFIX + "scheduler/leader").waiters,
+                 "the second replica to work or wait")
+        return second.runs > 0
+
+    def test_the_call_of_step_3_waits_for_a_leader_of_step_2(self):
+        self.assertFalse(self.lead_beside_step_2(self.STEP_3))
+
+    def test_control_without_the_prefix_both_lead(self):
+        self.assertTrue(self.lead_beside_step_2(page.UNPREFIXED_LEAD))
 
     def test_a_leader_that_loses_the_cluster_stops_and_is_replaced(self):
         for leading, waiting in (self.STEP_2, page.OLD_LEADER), (self.STEP_2, page.LEADER), (page.LEADER, self.STEP_2):
