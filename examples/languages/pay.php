@@ -26,7 +26,14 @@ $free = function () use ($fl, &$db, &$client, &$lock) {
     $fl->fl_lock_free($oldLock);
     $fl->fl_client_free($oldClient);
 };
-register_shutdown_function($free); // exit and fatal errors skip `finally`
+static $unfreed; // for the shutdown function, because exit and fatal errors skip `finally`
+if ($unfreed === null) { // register it once, or a job worker would keep one for each job
+    $unfreed = [];
+    register_shutdown_function(function () use (&$unfreed) {
+        foreach ($unfreed as $free) $free();
+    });
+}
+$unfreed[spl_object_id($free)] = $free;
 $status = 0;
 
 try {
@@ -50,5 +57,6 @@ try {
     $status = 1;
 } finally {
     $free();
+    unset($unfreed[spl_object_id($free)]);
 }
 exit($status);

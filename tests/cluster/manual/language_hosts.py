@@ -1,5 +1,5 @@
-"""The programs of docs/guide/other-languages.md inside a process that outlives them: PHP-FPM, Sidekiq, and a Rust
-program that survives a panic."""
+"""The programs of docs/guide/other-languages.md inside a process that outlives them: PHP-FPM, a PHP job worker,
+Sidekiq, and a Rust program that survives a panic."""
 import contextlib
 import glob
 import json
@@ -118,7 +118,7 @@ class PhpFpm(Host):
 
     def test_control_without_the_shutdown_function_the_worker_keeps_the_lock(self):
         for name, step in self.EARLY_ENDS.items():
-            self.pay(name, step, {"register_shutdown_function($free);": ""})
+            self.pay(name, step, {"register_shutdown_function(": "is_callable("})
             self.assertTrue(self.describe(name).holders, name)
 
     def test_max_hold_frees_the_lock_after_a_handler_that_exits(self):
@@ -128,6 +128,36 @@ class PhpFpm(Host):
     def test_control_without_max_hold_that_handler_leaves_the_lock(self):
         self.pay("unlimited", "exit;", self.HANDLER_THAT_EXITS)
         self.assertTrue(self.describe("unlimited").holders)
+
+
+class PhpWorker(Host):
+    """The program is the body of a function, which one process calls for each job."""
+
+    JOBS = 50
+    LOOP = f"""
+for ($job = 0; $job <= {JOBS}; $job++) {{
+    job(fopen("data:,$job", 'r'), $argv);
+    gc_collect_cycles();
+    $afterFirstJob ??= memory_get_usage();
+}}
+echo 'growth ', memory_get_usage() - $afterFirstJob;
+"""
+
+    def bytes_kept_per_job(self, changes):
+        code = replaced((EXAMPLES / "pay.php").read_text(), changes | {
+            "$fl = ": "function job($input, $argv) { $fl = ", "STDIN": "$input", "exit($status);": "}"})
+        output = run("php", self.write("worker.php", code + self.LOOP), self.database, env=self.env).stdout
+        self.assertEqual(self.paid(), list(range(self.JOBS + 1)))
+        return int(re.search(r"growth (-?\d+)", output)[1]) / self.JOBS
+
+    def test_its_memory_does_not_grow(self):
+        self.assertLess(self.bytes_kept_per_job({}), 100)
+
+    def test_control_with_a_shutdown_function_for_each_job_it_grows(self):
+        self.assertGreater(self.bytes_kept_per_job({"static $unfreed;": "$unfreed = null;"}), 100)
+
+    def test_control_that_keeps_each_clean_up_grows(self):
+        self.assertGreater(self.bytes_kept_per_job({"unset($unfreed": "isset($unfreed"}), 100)
 
 
 class Sidekiq(Host):
