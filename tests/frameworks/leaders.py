@@ -68,7 +68,8 @@ async function schedule(token, signal) {
 }
 """
 GO = """package main
-import ("context"; "log"; "os"; "os/signal"; "syscall"; "time"; fencelock "github.com/fencelock/fencelock/clients/go")
+import ("context"; "errors"; "log"; "os"; "os/signal"; "syscall"; "time")
+import fencelock "github.com/fencelock/fencelock/clients/go"
 func exists(file string) bool { _, err := os.Stat(file); return err == nil }
 func schedule(ctx context.Context, token uint64) {
     log.Println("scheduling", token)
@@ -391,6 +392,19 @@ class Go(StandAlone, unittest.TestCase):
         run("env", "GOPROXY=off", "GOTOOLCHAIN=local", "GOWORK=off", "go", "build", self.write("main.go", GO % code),
             cwd=self.directory, timeout=600)
         return [self.directory / "main"]
+
+    def log_of_sigterm_in_the_pause_after_an_error(self, changes):
+        failing_step = 'schedule(lock.Token()); if true { return errors.New("a bug") }'
+        self.launch(changes | self.long_pause | {"schedule(lock.Token())": failing_step})
+        self.program.await_log("scheduling").terminate()
+        self.assertEqual(self.program.wait(60), 0)
+        return self.program.log()
+
+    def test_sigterm_in_the_pause_does_not_hide_the_error(self):
+        self.assertIn("a bug", self.log_of_sigterm_in_the_pause_after_an_error({}))
+
+    def test_control_without_its_last_line_hides_it(self):
+        self.assertNotIn("a bug", self.log_of_sigterm_in_the_pause_after_an_error({"log.Print(err)": ""}))
 
     def test_control_that_hides_the_error_of_check_ends_in_an_outage(self):
         self.start({"return err\n": "return nil\n", "2 * time.Second": "5 * time.Second"})
