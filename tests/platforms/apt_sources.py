@@ -81,6 +81,14 @@ class Installing(WithMirror):
         self.add_own_source("debb typo\n")
         self.assertIn("debb", self.debian.install_deps("test-extra", code=100))
 
+    def test_without_root_the_tests_of_valkey_are_skipped_only_without_backports(self):
+        self.debian.update()
+        self.debian.mock("sudo", "exit 1")
+        self.debian.lacks("valkey-server")
+        self.assertIn("root is needed to install valkey-server", self.debian.install_deps("test-extra", code=1))
+        self.remove_backports()
+        self.assertIn("without valkey-server", self.debian.install_deps("test-extra"))
+
     def test_a_valkey_from_elsewhere_will_do(self):
         self.debian.lacks("valkey-server")
         self.debian.mock("valkey-server", "")
