@@ -26,14 +26,14 @@ $free = function () use ($fl, &$db, &$client, &$lock) {
     $fl->fl_lock_free($oldLock);
     $fl->fl_client_free($oldClient);
 };
-static $unfreed; // for the shutdown function, because exit and fatal errors skip `finally`
-if ($unfreed === null) { // register it once, or a job worker would keep one for each job
-    $unfreed = [];
-    register_shutdown_function(function () use (&$unfreed) {
-        foreach ($unfreed as $free) $free();
+global $unfreedLocks; // for the shutdown function, because exit and fatal errors skip `finally`
+if ($unfreedLocks === null) { // register it once, or a job worker would keep one for each job
+    $unfreedLocks = [];
+    register_shutdown_function(function () use (&$unfreedLocks) {
+        foreach ($unfreedLocks as $free) $free();
     });
 }
-$unfreed[spl_object_id($free)] = $free;
+$unfreedLocks[spl_object_id($free)] = $free;
 $status = 0;
 
 try {
@@ -57,6 +57,6 @@ try {
     $status = 1;
 } finally {
     $free();
-    unset($unfreed[spl_object_id($free)]);
+    unset($unfreedLocks[spl_object_id($free)]);
 }
 exit($status);

@@ -131,12 +131,12 @@ class PhpFpm(Host):
 
 
 class PhpWorker(Host):
-    """The program is the body of a function, which one process calls for each job."""
+    """One process runs many jobs. Each is a new closure, whose body is the program."""
 
     JOBS = 50
     LOOP = f"""
 for ($job = 0; $job <= {JOBS}; $job++) {{
-    job(fopen("data:,$job", 'r'), $argv);
+    newJob()(fopen("data:,$job", 'r'), $argv);
     gc_collect_cycles();
     $afterFirstJob ??= memory_get_usage();
 }}
@@ -145,7 +145,8 @@ echo 'growth ', memory_get_usage() - $afterFirstJob;
 
     def bytes_kept_per_job(self, changes):
         code = replaced((EXAMPLES / "pay.php").read_text(), changes | {
-            "$fl = ": "function job($input, $argv) { $fl = ", "STDIN": "$input", "exit($status);": "}"})
+            "$fl = ": "function newJob() { return function ($input, $argv) { $fl = ", "exit($status);": "}; }",
+            "STDIN": "$input"})
         output = run("php", self.write("worker.php", code + self.LOOP), self.database, env=self.env).stdout
         self.assertEqual(self.paid(), list(range(self.JOBS + 1)))
         return int(re.search(r"growth (-?\d+)", output)[1]) / self.JOBS
@@ -154,10 +155,10 @@ echo 'growth ', memory_get_usage() - $afterFirstJob;
         self.assertLess(self.bytes_kept_per_job({}), 100)
 
     def test_control_with_a_shutdown_function_for_each_job_it_grows(self):
-        self.assertGreater(self.bytes_kept_per_job({"static $unfreed;": "$unfreed = null;"}), 100)
+        self.assertGreater(self.bytes_kept_per_job({"global $": "static $"}), 100)
 
     def test_control_that_keeps_each_clean_up_grows(self):
-        self.assertGreater(self.bytes_kept_per_job({"unset($unfreed": "isset($unfreed"}), 100)
+        self.assertGreater(self.bytes_kept_per_job({"unset($unfreedLocks": "isset($unfreedLocks"}), 100)
 
 
 class Sidekiq(Host):
