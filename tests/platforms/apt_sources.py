@@ -74,7 +74,8 @@ class Installing(WithMirror):
         self.debian.lacks("valkey-server")
         for errors in {BACKPORTS: 503}, {"valkey": 503}, {"valkey": 403}, {"/": 503}:
             self.mirror.errors = errors
-            self.assertRegex(self.debian.install_deps("test-extra", code=100), "(?s)conda-forge.*E: .*valkey-server", errors)
+            said = self.debian.install_deps("test-extra", code=100)
+            self.assertRegex(said, "(?s)conda-forge.*E: .*valkey-server", errors)
 
     def test_a_broken_source_does_not_skip_the_tests_of_valkey(self):
         self.debian.lacks("valkey-server")
