@@ -34,6 +34,7 @@ A player reads lines of fields with tabs between them, and answers each with one
     kit                               answers the SHA-256 of the package's kit for the store
     habits KEY                        runs the checks that only this language needs
     failed_rollback KEY               only mysql2: checks that a connection is closed after a failed rollback
+    resetting_pool KEY                only mysql2: checks the idle timeout in a pool that resets its connections
 
 An outcome is "ok", "thrown", "lost", "lost after commit", "invalid FIELD", "fence REASON", or "error TEXT".
 """
@@ -109,6 +110,9 @@ class Habits:
 class Mysql2:
     def test_a_connection_that_cannot_roll_back_is_closed(self):
         self.expect("ok", "failed_rollback", "a")
+
+    def test_a_pool_that_resets_needs_the_idle_timeout_for_each_use(self):
+        self.expect("ok", "resetting_pool", "a")
 
 
 class Examples:

@@ -9,6 +9,7 @@ const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, claim, f
 const checkFailedRollback = require("./failed_rollback");
 const connectFramework = require("./frameworks");
 const checkHabits = require("./habits");
+const checkResettingPool = require("./resetting_pool");
 
 const MODES = {
   exclusive: {}, shared: { shared: true }, counted: { permits: 2 }, fast: { fast: true }, several: { permits: 4, take: 2 },
@@ -123,6 +124,7 @@ const commands = {
   },
   kit: () => createHash("sha256").update(kit(store)).digest("hex"),
   failed_rollback: (_, key) => checkFailedRollback(database, locks[key]),
+  resetting_pool: (_, key) => checkResettingPool(database, locks[key]),
   habits: (_, key) => checkHabits(driver, database, locks[key]),
 };
 
