@@ -86,7 +86,8 @@ class Installing(WithMirror):
         self.debian.update()
         self.debian.mock("sudo", "exit 1")
         self.debian.lacks("valkey-server")
-        self.assertIn("root is needed to install valkey-server", self.debian.install_deps("test-extra", code=1))
+        said = self.debian.install_deps("test-extra", code=1)
+        self.assertRegex(said, "(?s)root is needed to install valkey-server.*valkey-server in your PATH")
         self.remove_backports()
         self.assertIn("without valkey-server", self.debian.install_deps("test-extra"))
 
