@@ -7,6 +7,8 @@ from unittest import mock
 
 import fencelock
 from case import Case
+from fencelock._connection import Connection
+from fencelock._hold import Hold
 from rig import PATIENCE, wait_for
 
 
@@ -164,3 +166,46 @@ class Closing(Case):
         for pause in 0, 0.3:  # the library offers the grant to the loop first, and then to its callback
             asyncio.run(shut_down(pause))
             self.assertEqual(self.tokens(), [])
+
+    def test_a_lease_ends_if_its_grant_arrives_while_the_close_abandons_it(self):
+        """The callback thread stores the grant during the cancellation, and then loses the processor."""
+        arrived, cancelling, stored, closing = (threading.Event() for _ in range(4))
+        on_done, finish, cancel, start_close = Hold.on_done, Hold.finish, Hold.cancel, Connection.start_close
+
+        def late_on_done(hold, *arguments):
+            arrived.set()
+            cancelling.wait(PATIENCE)
+            on_done(hold, *arguments)
+
+        def late_finish(hold):
+            stored.set()
+            closing.wait(PATIENCE)
+            finish(hold)
+
+        def slow_cancel(hold):
+            cancel(hold)
+            cancelling.set()
+            self.assertTrue(stored.wait(PATIENCE))
+
+        def noted_start_close(connection):
+            try:
+                return start_close(connection)
+            finally:
+                closing.set()
+
+        async def shut_down():
+            client = self.connect(fencelock.aio.Client)
+            task = asyncio.ensure_future(client.lock(self.name, lease=3600).acquire())
+            while not (client._connection.untaken_leases or task.done()):
+                await asyncio.sleep(0)
+            self.assertTrue(arrived.wait(PATIENCE))  # blocks the loop, so the grant goes to the callback
+            self.assertEqual(len(self.tokens()), 1)
+            task.cancel()
+            await client.aclose()
+            with contextlib.suppress(asyncio.CancelledError):
+                await task
+
+        with mock.patch.multiple(Hold, on_done=late_on_done, finish=late_finish, cancel=slow_cancel), \
+                mock.patch.object(Connection, "start_close", noted_start_close):
+            asyncio.run(shut_down())
+        self.assertEqual(self.tokens(), [])
