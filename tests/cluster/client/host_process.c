@@ -70,13 +70,24 @@ static struct fl_client *connect_to(const char *endpoints, const struct fl_clien
     return client;
 }
 
+static atomic_bool is_exiting;
+
+/* Once exit() has ended OpenSSL, a call either blocks or fails. If it fails, its thread waits here
+ * for the end of the process. */
+static int unless_failed_at_exit(int result)
+{
+    while (result != 0 && is_exiting)
+        pause();
+    return result;
+}
+
 static struct fl_lock *take(struct fl_client *client, const char *name)
 {
     const struct fl_acquire_options options = {.wait_ms = PATIENCE_MS};
     struct fl_lock *lock;
     struct fl_error_info error = {0};
 
-    if (fl_acquire(client, name, &options, &lock, &error) != 0) {
+    if (unless_failed_at_exit(fl_acquire(client, name, &options, &lock, &error)) != 0) {
         dprintf(err, "%s is not granted: %s\n", name, error.message);
         _exit(1);
     }
@@ -87,7 +98,7 @@ static void look_at(struct fl_client *client, const char *name)
 {
     struct fl_description *description;
 
-    EXPECT(fl_describe(client, name, false, 0, &description, NULL) == 0);
+    EXPECT(unless_failed_at_exit(fl_describe(client, name, false, 0, &description, NULL)) == 0);
     fl_description_free(description);
 }
 
@@ -418,6 +429,7 @@ static void exit_at_work(void)
     EXPECT(OPENSSL_init_ssl(0, NULL) == 1);
     start_workers(last_workers, connect_to(NULL, NULL));
     usleep(20000);
+    is_exiting = true;
     exit(0);
 }
 
