@@ -23,6 +23,7 @@ struct belief {
 };
 #define BELIEFS_MAX (REGION_APPS_MAX * APP_WORKERS_MAX + FAST_CALLERS)
 #define SEAL_MS     (24 * 3600 * 1000)
+#define ENTRIES     0x1p44 /* the lowest score of an entry, as in list.lua */
 
 static uint64_t between(const struct fast_tier *tier, uint64_t low, uint64_t high)
 {
@@ -370,11 +371,11 @@ static void check_wrong_gateway(struct fast_tier *tier)
 }
 
 /* If a fault hides the answer to an unmark, the mark may live on. Its seal must then stay for the
- * day that list.lua gives it (K6). */
+ * day that list.lua gives it (K6). The notes of undone calls stay with it, but no entry may. */
 static bool is_seal_from_before(const struct redis *redis, const struct redis_key *list,
                                 uint64_t calm_since_us)
 {
-    return list->n_members == 1 && list->members[0].score == 0 &&
+    return list->members[0].score == 0 && list->members[list->n_members - 1].score < ENTRIES &&
            strtoll(list->members[0].text, NULL, 10) > 0 && list->until_ms != 0 &&
            list->until_ms <= process_ms_at(&redis->process, calm_since_us) + SEAL_MS;
 }

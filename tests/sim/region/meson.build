@@ -65,6 +65,8 @@ test('fencelock_sim_early_wake', fencelock_sim, args: ['1798685149281', '--plot'
 test('fencelock_sim_returned', fencelock_sim, args: ['1799078013039', '--plot', 'placement', '--quiet'], suite: 'sim', timeout: 120)
 # A list is sealed while the cluster has no leader, and the session's next list is on another server.
 test('fencelock_sim_kept_seal', fencelock_sim, args: ['1798794212128', '--plot', 'fast', '--quiet'], suite: 'sim', timeout: 120)
+# The same, and calls that the outage undoes leave their notes in the sealed list.
+test('fencelock_sim_kept_notes', fencelock_sim, args: ['1799099550856', '--plot', 'fast', '--quiet'], suite: 'sim', timeout: 120)
 # Further seeds that have found something. Histories change with the code, so what was found has tests of its own, too.
 foreach seed : ['91', '99', '2000294', '7000077', '8000031', '9000762', '1798509082949', '1800002000012']
     test('fencelock_sim_' + seed, fencelock_sim, args: [seed, '--plot', 'faults', '--quiet'], suite: 'sim', timeout: 120)
