@@ -72,11 +72,11 @@ static struct fl_client *connect_to(const char *endpoints, const struct fl_clien
 
 static atomic_bool is_exiting;
 
-/* Once exit() has ended OpenSSL, a call either blocks or fails. If it fails, its thread waits here
- * for the end of the process. */
+/* Once exit() has ended OpenSSL, a call either blocks or fails with an error that fencelock.h
+ * names. Its thread then waits here for the end of the process. */
 static int unless_failed_at_exit(int result)
 {
-    while (result != 0 && is_exiting)
+    while (is_exiting && (result == FL_E_FORKED || result == FL_E_LOST))
         pause();
     return result;
 }
