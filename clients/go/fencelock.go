@@ -115,7 +115,7 @@ func IdempotencyKey(name, workItem string) string { return escapeKey(name) + "#"
 
 func escapeKey(text string) string {
 	var key strings.Builder
-	for _, b := range []byte(strings.ReplaceAll(text, "\x00", "\x01")) { // as release 0.1.0 does
+	for _, b := range []byte(strings.ReplaceAll(text, "\x00", "\x01")) { // keys are stored, so this must not change
 		if b > ' ' && b <= '~' && b != '#' && b != '%' {
 			key.WriteByte(b)
 		} else {

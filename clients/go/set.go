@@ -6,7 +6,7 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// NoSlot is the result of [Lock.Slot] if the lock is not a semaphore, or if the server runs release 0.1.0.
+// NoSlot is the result of [Lock.Slot] if the lock is not a semaphore.
 const NoSlot = -1
 
 // Member is one name in a set of locks. If Mode and Permits are both unset, the call's options determine them.

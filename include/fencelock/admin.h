@@ -51,8 +51,7 @@ struct fl_cluster_status {
 FL_API int fl_cluster_status(struct fl_client *client, bool all_nodes,
                              struct fl_cluster_status **ret, struct fl_error_info *error);
 FL_API void fl_cluster_status_free(struct fl_cluster_status *status);
-/* Whether the cluster supports a feature of docs/reference/api.md through the present endpoint.
- * Release 0.1.0 supports none. */
+/* Whether the cluster supports a feature of docs/reference/api.md through this endpoint. */
 FL_API int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret,
                                struct fl_error_info *error);
 
@@ -169,9 +168,9 @@ FL_API int fl_placement_get(struct fl_client *client, struct fl_placement_info *
                             struct fl_error_info *error);
 /* The longest TTL of the cluster's sessions so far, also before a restore; 0: not known. */
 FL_API uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info);
-/* How many locks the cluster has granted. Before release 0.3.0, its last token stands for that. */
+/* How many locks the cluster has granted. */
 FL_API uint64_t fl_placement_grants(const struct fl_placement_info *info);
-/* As fl_placement_longest_ttl_ms(), but leases do not count. 0 from a release before 0.3.0. */
+/* As fl_placement_longest_ttl_ms(), but leases do not count. */
 FL_API uint32_t fl_placement_longest_session_ms(const struct fl_placement_info *info);
 /* The ID of the cluster whose backup this one began with; empty: none known. Borrowed from `info`.
  */

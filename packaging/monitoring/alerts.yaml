@@ -411,7 +411,7 @@ groups:
           verdict: MOVE_OPEN
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-move-stays-open
 
-      # "unless" spares short-lived certificates, as the verdict does. Release 0.1.0 lacks that metric.
+      # "unless" spares short-lived certificates, as the verdict does.
       - alert: FencelockCertificateExpires
         expr: |
           fencelock_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -1,7 +1,6 @@
 /* Preserves the node's record of lost locks across restarts, in two files in its data directory.
- * The files are disposable: they are never synced, an error on them does not stop the node, and
- * earlier releases ignore them. Only background threads touch them, because any call on a file can
- * hang. */
+ * The files are disposable: they are never synced, and an error on them does not stop the node.
+ * Only background threads touch them, because any call on a file can hang. */
 #ifndef FL_DAEMON_LOSS_FILES_H
 #define FL_DAEMON_LOSS_FILES_H
 

@@ -1,6 +1,5 @@
 /* Tells the nodes that a client is giving up a lock, so that they record its release as a loss. The
- * report is a separate request, because nodes up to 0.9.0 would refuse a release that has an extra
- * field. They refuse only this report instead, and nothing waits for its answer. */
+ * report is a separate request to each node, and nothing waits for its answer. */
 #ifndef FL_GATEWAY_GIVE_UP_H
 #define FL_GATEWAY_GIVE_UP_H
 

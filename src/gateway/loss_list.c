@@ -110,8 +110,7 @@ static void find_gaps(struct fl_loss_list *list)
     }
     list->response.complete_since_unix_ms = since_ms;
     list->response.is_complete_from_start = index == 0;
-    /* Report omitted losses only if they are outside the complete part. A node of release 0.10.0
-     * omits nothing, so its record may have filled the gap. */
+    /* Report omitted losses only if they are outside the complete part. */
     if (list->omitted_index <= index && list->omitted_unix_ms >= list->since_unix_ms)
         list->response.omitted_unix_ms = list->omitted_unix_ms;
 }

@@ -53,8 +53,7 @@ struct fl_quorum {
     int spare; /* How many more voters may fail. It is negative if no majority is up. */
 };
 /* Counts the cluster's voters as `node` sees them. `answers`, which may be NULL, adds what each
- * node reports about its own disk, lag and memory. A `node` of an earlier release does not know
- * about the other nodes' disks and lag. */
+ * node reports about its own disk, lag and memory. */
 struct fl_quorum fl_quorum_of(const Fencelock__V1__StatusResponse__Node *node,
                               const Fencelock__V1__StatusResponse *answers);
 

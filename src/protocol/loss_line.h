@@ -38,8 +38,7 @@ enum fl_loss_line_kind {
     FL_LOSS_LINE_BEGIN, /* the node records all losses after the entry `place.index` */
     FL_LOSS_LINE_LOST,
     FL_LOSS_LINE_END, /* the node has recorded all losses up to and including `place.index` */
-    /* The next two kinds appear only in a node's answer, and never in a file. A gateway of release
-     * 0.10.0 skips them. */
+    /* The next two kinds appear only in a node's answer, and never in a file. */
     /* The last entry and time at which a session lost more locks than FL_LOSS_SESSION_LINES_MAX. */
     FL_LOSS_LINE_OMITTED,
     /* Sessions may still expire because of an outage until this line's time, unless that is 0. */

@@ -86,7 +86,7 @@ static int check_terms(struct fl_part first, const struct fl_terms *terms,
     return fl_error_set_invalid(error, strcmp(field, "locks") == 0 ? "names" : field, why);
 }
 
-/* These combinations cause a warning and not an error, because release 0.2.0 accepted them. */
+/* Warns of combinations of options that are valid, but probably not what the caller meant. */
 void fl_request__warn(const struct fl_lock *lock)
 {
     FL_NOT_CANCELLED;

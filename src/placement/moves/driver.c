@@ -239,8 +239,7 @@ static void add_unless_idle(void *ctx, struct fl_str name, unsigned home)
 }
 
 /* Rehearses steps 4 and 5 of the move that `text` would open, so that a move that is too large
- * pauses no name. Step 5 still has the last word: more names may come into use, and nodes up to
- * release 0.9.0 list them only during a move. */
+ * pauses no name. Step 5 still has the last word: more names may come into use. */
 static int check_size(const struct driver *d, const struct fl_buf *text)
 {
     struct fl_buf idle = FL_BUF_INIT, settled = FL_BUF_INIT;

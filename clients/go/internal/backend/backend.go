@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// WaitMax is the longest wait in one request that servers of every release accept, for both strict and fast locks.
+	// WaitMax is the longest wait in one request for a fast lock.
 	WaitMax = 24 * time.Hour
-	// LongWaitMax is the longest wait in one request for a strict lock, on servers of release 0.3.0 or later.
+	// LongWaitMax is the longest wait in one request for a strict lock.
 	LongWaitMax = 30 * WaitMax
 	// Forever is the value of Wait that means no time limit.
 	Forever time.Duration = math.MaxInt64

@@ -36,7 +36,7 @@ public final class Lock implements AutoCloseable {
         T call(Lock lock) throws E;
     }
 
-    /** The slot of a name that is not counted, and of any name with servers of release 0.1.0. */
+    /** The slot of a name that is not counted. */
     public static final int NO_SLOT = -1;
     /** A lease often ends without a release by its object. */
     private static final Cleaner DROPPED_LEASES = Cleaner.create();
