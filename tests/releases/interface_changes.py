@@ -6,7 +6,7 @@ import sys
 import tempfile
 import unittest
 
-from interface import c_api
+from interface import breaks_in, c_api
 from interface.packages import HERE
 from rig import BUILD, output
 
@@ -21,6 +21,14 @@ export type SubjectMode = "shared" | "counted";
 export interface SubjectOptions { wait?: number; onLoss?: (cause: string) => void }
 export function SubjectFenced(name: string | string[], options?: { fast?: boolean }): Promise<void>;
 export class Subject extends Error { static start(): Subject; readonly token: number; mode: SubjectMode }
+"""
+GO = """
+type Subject struct { Token uint64 }
+func NewSubject(name string) {}
+"""
+JAVA = """
+public record SubjectRecord(long token) {}
+public static class Subject { public int size; public Subject(String name) {} }
 """
 C = """
 #define FL_Subject_SIZE 40
@@ -52,6 +60,16 @@ class Changes(unittest.TestCase):
         installed = os.path.abspath(f"{BUILD}/tests/clients/node/node-installed")
         return output("node", HERE / "declarations.js", installed, self.directory / "index.d.ts").splitlines()
 
+    def go_facts(self, source):
+        (self.directory / "api.go").write_text(f"package fencelock\n{source}")
+        return output("go", "run", HERE / "names.go", self.directory).splitlines()
+
+    def java_facts(self, source):
+        (self.directory / "Api.java").write_text(f"package dev; public class Api {{ {source} }}")
+        output("javac", "-d", "classes", "Api.java", cwd=self.directory)
+        output("jar", "cf", "api.jar", "-C", "classes", ".", cwd=self.directory)
+        return output("java", "-cp", self.directory / "api.jar", HERE / "Names.java").splitlines()
+
     def test_python(self):
         self.check(self.python_facts, PYTHON, breaking=[
             ("wait=0", "wait=None"), ("ttl=10", "ttl=1"), ("nodes=1", "nodes=3"), ("wait", "patience"),
@@ -73,6 +91,22 @@ class Changes(unittest.TestCase):
     def test_c_macros(self):
         self.check(lambda source: c_api.macro_facts(c_api.macros_of(source)), C,
                    breaking=[("40", "48"), ("VERSION", "RELEASE")], compatible=[("6", "7")])
+
+    def test_go(self):
+        self.check(self.go_facts, GO, breaking=[("Token", "Number"), ("uint64", "int64"), ("name string", "")],
+                   compatible=[("Token", "Slot int; Token"), ("Token", "slot int; Token"), ("name", "key")])
+
+    def test_java(self):
+        self.check(self.java_facts, JAVA, breaking=[("token", "number"), ("long", "int"), ("String name", "")],
+                   compatible=[("long token", "long token, int slot"), ("int size;", "int size, slot;")])
+
+
+class AcceptedBreaks(unittest.TestCase):
+    def test_each_group_needs_a_reason(self):
+        text = "# How to use this file.\n\n# An alias.\nc fl_a\nc fl_b\n\n# Unused.\nc fl_c\n"
+        self.assertEqual(breaks_in(text), {"c fl_a", "c fl_b", "c fl_c"})
+        with self.assertRaisesRegex(ValueError, "c fl_c"):
+            breaks_in(text.replace("# Unused.\n", ""))
 
 
 if __name__ == "__main__":

@@ -39,8 +39,6 @@ REWORDED = {
 }
 # It cancels a leader that may still be reporting its loss. Today's copy waits for that.
 RACY = {"TestLeadersFollowEachOther"}
-# Fields of the first release that 0.1.0 had dropped, and that later releases have again.
-LACKED = {"4a3fb76": {"json acquire .keeper: number", "json describe .closed_for_ms: number"}}
 JUNIT = "org.junit.runner.JUnitCore"
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", *interface.packages.TARGETS]
@@ -106,11 +104,11 @@ class Case(unittest.TestCase):
         self.run_users(old, environment | {"LD_LIBRARY_PATH": BUILD / "src/client"},
                        [(old / "tests/clients/go-installed", go), *((old / path, BUILD / path) for path in paths)])
 
-    def check_tool(self, commit, tool, node):
+    def check_tool(self, tool, node):
         """`tool` and `node` are build directories."""
-        fields = {fact for fact in interface.promised_by(commit) if fact.startswith("json")}
+        fields = {fact for fact in interface.recorded() - interface.accepted_breaks() if fact.startswith("json")}
         seen = interface.programs.tour(tool / "bin/fencelock", node / "bin/fencelockd", self.scratch())
-        self.assertEqual(fields - seen, LACKED.get(commit, set()))
+        self.assertEqual(fields - seen, set())
 
 
 class Mixed(Case):
@@ -118,11 +116,11 @@ class Mixed(Case):
         self.old = build_with_users(released.last())
 
     def test_the_record_is_that_of_the_real_release(self):
-        self.assertEqual(interface.recorded(released.last()), interface.added_by_last_release())
+        self.assertEqual(interface.recorded(), interface.facts_of_last_release())
 
     def test_each_tool_with_the_other_node(self):
-        self.check_tool(released.last(), tool=self.old, node=BUILD)
-        self.check_tool(released.last(), tool=BUILD, node=self.old)
+        self.check_tool(tool=self.old, node=BUILD)
+        self.check_tool(tool=BUILD, node=self.old)
 
     def test_released_examples_and_packages_with_new_nodes(self):
         self.run_users(self.old, self.new_nodes(self.old))

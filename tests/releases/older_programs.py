@@ -68,9 +68,6 @@ class Older(Case):
                 tokens.append(int(output(*command, bed.endpoints(), timeout=600)))
                 self.assertGreater(tokens[-1], tokens[-2])
 
-    def test_the_tool_with_its_c_library(self):
-        self.check_tool(commit, tool=self.old, node=BUILD)
-
     def test_its_own_tests_on_new_libraries(self):
         self.run_users_on_new_libraries(self.old, self.new_nodes(self.old))
 

@@ -21,12 +21,11 @@ class Names {
                 for (var implemented : base.getInterfaces())
                     System.out.println(name + " is a " + implemented.getSimpleName());
         }
-        if (type.isRecord()) // a pattern names all components
-            System.out.println(name + " matches " + Arrays.toString(type.getRecordComponents()));
         if (type.isEnum()) // a switch may name all constants
             System.out.println(name + " is one of " + Arrays.stream(type.getFields()).map(f -> f.getName()).toList());
-        for (var constructor : type.getConstructors())
-            System.out.println(name + names(constructor.getParameterTypes()));
+        if (!type.isRecord()) // a record may gain a component, which changes its constructor
+            for (var constructor : type.getConstructors())
+                System.out.println(name + names(constructor.getParameterTypes()));
         for (var field : type.getFields())
             System.out.println(name + "." + field.getName() + " " + field.getType().getSimpleName());
         for (var method : type.getMethods())

@@ -17,8 +17,6 @@ class SourceNames {
         if (tree instanceof ClassTree type && isPublic(type.getModifiers())) {
             String name = owner + "." + type.getSimpleName();
             System.out.println(name);
-            if (type.getKind() == Tree.Kind.RECORD)
-                System.out.println(name + " is a Record");
             if (type.getExtendsClause() != null)
                 System.out.println(name + " is a " + type.getExtendsClause());
             type.getImplementsClause().forEach(implemented -> System.out.println(name + " is a " + implemented));

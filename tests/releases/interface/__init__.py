@@ -1,11 +1,15 @@
-"""What programs can rely on in a built tree, as facts of one line each. A later release has all facts of an earlier
-one. Facts that begin with "binary" matter only to programs that are not built again."""
+"""What programs can rely on in a built tree, as facts of one line each. Today's tree has all facts of the last release,
+except those in accepted_breaks.txt. Facts that begin with "binary" matter only to programs that are not built again."""
 import pathlib
+import re
 import tempfile
 
 import released
 
 from . import c_api, grpc_api, kits, packages, programs
+
+RECORD = pathlib.Path(released.HERE, released.last(), "interface.txt")
+ACCEPTED_BREAKS = pathlib.Path(released.HERE, "accepted_breaks.txt")
 
 
 def facts(source, build):
@@ -15,23 +19,25 @@ def facts(source, build):
         return {fact for part in (c_api, grpc_api, packages, programs, kits) for fact in part.facts(*paths)}
 
 
-def record_of(commit):
-    """The file with the facts that no earlier record has."""
-    return pathlib.Path(released.HERE, commit, "interface.txt")
-
-
-def recorded(*commits):
-    return {fact for commit in commits for fact in record_of(commit).read_text().splitlines()}
-
-
-def promised_by(commit):
-    """Including what the releases before it promised."""
-    commits = released.commits()
-    return recorded(*commits[:commits.index(commit) + 1])
-
-
-def added_by_last_release():
+def facts_of_last_release():
     """Builds that release."""
-    *earlier, last = released.commits()
-    build = pathlib.Path(released.build(last, "examples/leader", *packages.TARGETS))
-    return (facts(released.source(last), build) | set(programs.options(build))) - recorded(*earlier)
+    build = pathlib.Path(released.build(released.last(), "examples/leader", *packages.TARGETS))
+    return facts(released.source(released.last()), build) | set(programs.options(build))
+
+
+def recorded():
+    return set(RECORD.read_text().splitlines())
+
+
+def breaks_in(text):
+    """The facts in a list of accepted breaks. Empty lines separate its groups, and each begins with its reason."""
+    found = set()
+    for group in filter(None, map(str.splitlines, re.split(r"\n\s*\n", text.strip()))):
+        if not group[0].startswith("# "):
+            raise ValueError(f"write a comment with the reason above this accepted break: {group[0]}")
+        found |= {line for line in group if not line.startswith("#")}
+    return found
+
+
+def accepted_breaks():
+    return breaks_in(ACCEPTED_BREAKS.read_text())

@@ -45,9 +45,6 @@ func describe(node ast.Node) bool {
 	case *ast.TypeSpec:
 		fmt.Println("type", node.Name)
 		if structure, ok := node.Type.(*ast.StructType); ok {
-			if !structure.Incomplete { // all fields are exported, so a literal need not name them
-				fmt.Println("literal", node.Name, typesOf(structure.Fields))
-			}
 			for _, field := range structure.Fields.List {
 				for _, name := range field.Names {
 					fmt.Printf("field %s.%s %s\n", node.Name, name, typeOf(field.Type))
