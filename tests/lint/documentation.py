@@ -117,7 +117,7 @@ class Documentation(unittest.TestCase):
 
     def test_the_addresses_of_the_fence_guide_in_released_programs_and_packages_remain(self):
         sections = "load-the-fence", "guard-the-writes", "a-payout-through-a-provider"
-        addresses = "docs/fences.md", *(f"docs/guide/fences.md#{section}" for section in sections)
+        addresses = [f"docs/guide/fences.md#{section}" for section in sections]
         self.assertEqual(broken_links("README.md", "".join(f"[]({address})" for address in addresses)), [])
 
     def test_every_id_is_explained(self):

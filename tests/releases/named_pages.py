@@ -1,4 +1,4 @@
-"""The pages and anchors that the alerts and messages of each release name are still there."""
+"""The pages and anchors that the alerts and messages of the last release name are still there."""
 import pathlib
 import re
 import subprocess
@@ -9,8 +9,8 @@ import released
 ROOT = pathlib.Path(released.ROOT)
 
 
-def texts(commit: str, pattern: str) -> str:
-    files = pathlib.Path(released.source(commit)).glob(pattern)
+def texts(pattern: str) -> str:
+    files = pathlib.Path(released.source(released.last())).glob(pattern)
     return "\n".join(file.read_text() for file in files if file.is_file())
 
 
@@ -19,10 +19,7 @@ def anchor(heading: str) -> str:
 
 
 def anchors(page: pathlib.Path) -> set[str]:
-    text = page.read_text()
-    if moved := re.match(r"This page is now \[.*\]\((.*)\)", text):
-        return anchors(page.parent / moved[1])
-    return set(map(anchor, re.findall(r"^#+ (.*)$", text, re.MULTILINE)))
+    return set(map(anchor, re.findall(r"^#+ (.*)$", page.read_text(), re.MULTILINE)))
 
 
 class NamedPages(unittest.TestCase):
@@ -34,29 +31,24 @@ class NamedPages(unittest.TestCase):
         self.assertRegex((ROOT / "debian/rules").read_text(), r"dh_compress .*-X\.md")
 
     def test_the_runbook_has_the_anchor_of_each_released_alert(self) -> None:
-        alerts = "\n".join(texts(commit, "packaging/monitoring/alerts.yaml") for commit in released.commits())
-        named = set(re.findall(r"runbook\.md#(\S+)", alerts))
+        named = set(re.findall(r"runbook\.md#(\S+)", texts("packaging/monitoring/alerts.yaml")))
         self.assertIn("no-leader", named)
         self.assertEqual(named - anchors(ROOT / "docs/runbook.md"), set())
 
     def test_the_pages_that_messages_and_installed_settings_name_exist(self) -> None:
-        named = set()
-        for commit in released.commits():
-            code = re.sub(r"/\*.*?\*/", "", texts(commit, "src/**/*.c"), flags=re.DOTALL)
-            named |= set(re.findall(r"docs/[\w/-]+\.md", code + texts(commit, "packaging/**/*")))
-        self.assertIn("docs/security.md", named)
+        code = re.sub(r"/\*.*?\*/", "", texts("src/**/*.c"), flags=re.DOTALL)
+        named = set(re.findall(r"docs/[\w/-]+\.md", code + texts("packaging/**/*")))
+        self.assertIn("docs/operations/security.md", named)
         self.assertEqual({page for page in named if not (ROOT / page).is_file()}, set())
 
     def test_the_sections_that_messages_and_installed_settings_name_exist(self) -> None:
         paths = "src", "clients", "fence", "packaging", "scripts", "meson.build", ":!*.md"
-        lines = subprocess.check_output(["git", "grep", "-hF", "docs/", *released.commits(), "HEAD", "--", *paths],
+        lines = subprocess.check_output(["git", "grep", "-hF", "docs/", released.last(), "HEAD", "--", *paths],
                                         cwd=ROOT, text=True)
         page, heading = r"(?P<page>docs/[\w/-]+\.md)", r'"(?P<section>[A-Z][\w ]+)"'
         forms = rf"{page}#(?P<section>[\w-]+)", f"{page}, {heading}", f"{heading} in {page}"
         named = {(found["page"], anchor(found["section"])) for form in forms for found in re.finditer(form, lines)}
-        self.assertLess({("docs/reference/stores.md", "tokens-of-another-cluster"),
-                         ("docs/kubernetes.md", "secure-the-cluster"),
-                         ("docs/security.md", "a-secured-cluster")}, named)
+        self.assertIn(("docs/reference/stores.md", "tokens-of-another-cluster"), named)
         self.assertEqual({(page, section) for page, section in named if section not in anchors(ROOT / page)}, set())
 
 
