@@ -77,8 +77,8 @@ static bool read_cas(const char *path, struct fl_pem *ret_cas, char *error)
     return fail(error, "%s", why);
 }
 
-/* The lines without their indentation, which OpenSSL does not accept. The caller frees them. NULL:
- * see `error`. */
+/* Returns the text of a PEM file, in a form that can stand between other blocks. The caller frees
+ * it. NULL: see `error`. */
 static char *read_text(const char *path, char *error)
 {
     struct fl_buf file = FL_BUF_INIT, text = FL_BUF_INIT;
@@ -86,14 +86,13 @@ static char *read_text(const char *path, char *error)
 
     if (fl_file_read(path, CA_BYTES_MAX, &file, why) < 0) {
         fail(error, "%s", why);
-    } else if (fl_value_encoding_fault(fl_buf_str(&file)) != NULL) {
-        fail(error, "%s has binary data: convert it to PEM", FL_PATH_SHOWN(path));
+    } else if (memchr(file.data, '\0', file.len) != NULL) {
+        fail(error,
+             "%s has binary data: convert it to PEM with `openssl x509`, `openssl crl` or "
+             "`openssl pkey` (-inform DER)",
+             FL_PATH_SHOWN(path));
     } else {
-        for (char *rest = (char *)file.data; rest != NULL && *rest != '\0';) {
-            struct fl_str line = fl_value_trim(fl_str_from(strsep(&rest, "\n")));
-
-            fl_buf_printf(&text, "%.*s\n", FL_STR_ARGS(line));
-        }
+        fl_buf_printf(&text, "%.*s\n", FL_STR_ARGS(fl_value_trim(fl_buf_str(&file))));
         fl_buf_put_u8(&text, 0);
     }
     fl_buf_deinit(&file);

@@ -290,10 +290,9 @@ static int use_certificate(struct creds *creds, char *const *files, const struct
     bool is_used;
 
     if (cert == NULL)
-        return fail_with(why, FL_E_INVALID, "no PEM certificate in %s", FL_PATH_SHOWN(files[CERT]));
+        return fail_with(why, FL_E_INVALID, "no certificate in %s", FL_PATH_SHOWN(files[CERT]));
     if (pems[KEY].key == NULL)
-        return fail_with(why, FL_E_INVALID, "no PEM private key in %s, or it has a passphrase",
-                         FL_PATH_SHOWN(files[KEY]));
+        return fail_with(why, FL_E_INVALID, "no private key in %s", FL_PATH_SHOWN(files[KEY]));
     is_used = SSL_CTX_use_certificate(creds->ctx, cert) == 1;
     for (int i = 1; is_used && i < sk_X509_num(pems[CERT].certs); i++)
         is_used = SSL_CTX_add1_chain_cert(creds->ctx, sk_X509_value(pems[CERT].certs, i)) == 1;
@@ -348,7 +347,7 @@ static int use_trusted(struct creds *creds, const char *path, const struct fl_pe
         return FL_OK;
     }
     if (sk_X509_num(pem->certs) == 0)
-        return fail_with(why, FL_E_INVALID, "no PEM CA certificate in %s", FL_PATH_SHOWN(path));
+        return fail_with(why, FL_E_INVALID, "no CA certificate in %s", FL_PATH_SHOWN(path));
     return add_trusted(creds, pem) ? FL_OK
                                    : fail_with(why, FL_E_NOMEM, "%s", fl_error_text(FL_E_NOMEM));
 }

@@ -8,13 +8,14 @@ import re
 import subprocess
 import sys
 import tempfile
+import textwrap
 import unittest
 
 from clients.conformance.surroundings import Case
 from cluster.security import revocation
 from cluster.daemon.typed_input import NODE
 
-LACKS_ED448 = "NO_ED448" in os.environ
+IS_PURE_GO = "PURE_GO" in os.environ  # whose library has no Ed448, and reads only plain PEM
 
 # {node} is HOST:PORT of a node without TLS. Nothing listens at port 0.
 ENDPOINTS = [
@@ -39,36 +40,53 @@ def objects(pem):
 
 
 def bundle(pem, form="PEM"):
-    """A key stays as it is."""
-    if "KEY" in pem:
-        return pem.encode()
     with tempfile.NamedTemporaryFile("w") as file:
         print(pem, file=file, flush=True)
         lists = ["-in", file.name] if "X509 CRL" in pem else ["-nocrl"]
         return subprocess.check_output(["openssl", "crl2pkcs7", "-certfile", file.name, *lists, "-outform", form])
 
 
+def after_first(rewrite):
+    """Rewrites only the second of the blocks, and repeats the first after it."""
+    def layout(pem):
+        first, second = re.findall(r"(?s)-----BEGIN .*?END .*?\n", pem)
+        rewritten = rewrite(second)
+        return first.encode() + (rewritten.encode() if isinstance(rewritten, str) else rewritten) + b"\n" + first.encode()
+    return layout
+
+
 # Each is also how the certificate and the key are written.
 LAYOUTS = {
     "plain": lambda pem: pem,
     "from Windows": lambda pem: "\ufeff" + pem.replace("\n", "\r\n"),
+    "files from Windows, concatenated": lambda pem: pem.replace("-----BEGIN", "\ufeff-----BEGIN").replace("\n", "\r\n"),
+    "no last line break": lambda pem: pem.strip(),
+    "with remarks": lambda pem: pem.replace("-----BEGIN", f"\nOur BACKEND CA\n{'=' * 70}\n-----BEGIN") + "\nThe end\n\n",
+    "after a comment": lambda pem: "".join(f"# {line}\n" for line in pem.splitlines()) + pem,
+}
+LAYOUTS_OF_OPENSSL = {
+    "older label": lambda pem: pem.replace(" CERTIFICATE-", " X509 CERTIFICATE-"),
+    "DER": lambda pem: b"".join(objects(pem)),
+}
+WRONG_LAYOUTS = {
     "carriage returns": lambda pem: pem.replace("\n", "\r"),
-    "indented": lambda pem: "  " + pem.replace("\n", "\n  "),
-    "joined": lambda pem: pem.replace("-\n-", "--"),
+    "indented": lambda pem: textwrap.indent(pem, "  "),
+    "quoted in a mail": lambda pem: textwrap.indent(pem, "> "),
     "one line": lambda pem: pem.replace("\n", ""),
     "one line with spaces": lambda pem: pem.replace("\n", " "),
     "in quotes": lambda pem: f'pem = "{pem.strip()}"',
-    "after a comment": lambda pem: "".join(f"# {line}\n" for line in pem.splitlines()) + pem,
-    "older label": lambda pem: pem.replace(" CERTIFICATE-", " X509 CERTIFICATE-"),
-    "DER": lambda pem: b"".join(objects(pem)),
-    "DER after PEM": lambda pem: re.match(r"(?s).*?END .*?-----", pem)[0].encode() + b"".join(objects(pem)[1:]),
+    "a line is missing": lambda pem: re.sub(r"(-\n.{64}\n).{64}\n", r"\1", pem),
+    "no BEGIN": lambda pem: re.sub(r"-----BEGIN.*\n", "", pem),
+    "no END": lambda pem: re.sub(r"-----END.*\n", "", pem),
+    "UTF-16": lambda pem: pem.encode("utf-16"),
+    "DER that is cut off": lambda pem: b"".join(objects(pem))[:-70],
     "bare Base64": lambda pem: re.sub(r"-----.*\n", "", pem),
     "Base64 in long lines": lambda pem: b"\r\n".join(map(base64.b64encode, objects(pem))),
     "PEM in Base64": lambda pem: base64.encodebytes(pem.encode()),
     "PKCS #7": bundle,
-    "CMS": lambda pem: bundle(pem).replace(b" PKCS7-", b" CMS-"),
     "PKCS #7 in DER": lambda pem: bundle(pem, "DER"),
 }
+(WRONG_LAYOUTS if IS_PURE_GO else LAYOUTS).update(LAYOUTS_OF_OPENSSL)
 
 
 class Settings(Case):
@@ -123,6 +141,23 @@ class Settings(Case):
                 self.write("ca", rewrite(texts["ca"] + revoked))
                 self.refusal(self.client(node, timeout=300, **own), "was revoked")
 
+    def expect_unreadable(self, node, **options):
+        error = self.send("client", endpoints=node, **options).fails("InvalidArgument", "`openssl ")
+        self.assertRegex(error["message"], r"unusual: line \d+ ")
+
+    def test_a_file_is_never_read_in_part(self):
+        node, files = self.start_with_tls()
+        ca, revoked = files["ca"].read_text(), self.listing("main", "node")
+        texts = {"DER between PEM": after_first(lambda pem: objects(pem)[0])(ca + revoked)}
+        for layout, rewrite in WRONG_LAYOUTS.items():
+            texts[layout] = rewrite(ca + revoked)
+            if layout != "older label":
+                texts[f"{layout}, between PEM"] = after_first(rewrite)(ca + revoked)
+                texts[f"{layout}, after PEM"] = texts[f"{layout}, between PEM"].removesuffix(b"\n" + ca.encode())
+        for layout, text in texts.items():
+            with self.subTest(layout):
+                self.expect_unreadable(node, **files | {"ca": self.write("unusual", text)})
+
     def test_a_lone_certificate_is_sent_with_its_issuers_from_the_ca_file(self):
         node, files = self.start_with_tls()
         issuers, end = self.issue("team", "main", is_ca=True), "-----END CERTIFICATE-----\n"
@@ -134,16 +169,15 @@ class Settings(Case):
         for kind in "rsa:2048", "ec -pkeyopt ec_paramgen_curve:P-256", "ec -pkeyopt ec_paramgen_curve:P-384":
             self.issue("own", "main", key=kind)
             for command in "pkey", "pkcs8 -topk8 -nocrypt":
-                self.call("openssl", *command.split(), *"-in own.key -outform der -out own.der".split())
-                der = self.dir / "own.der"
-                for key in der, self.write("bare", base64.encodebytes(der.read_bytes())):
-                    with self.subTest(kind, command=command, key=key):
-                        self.expect_answer(node, **files | {"cert": self.dir / "own.crt", "key": key})
+                self.call("openssl", *command.split(), *"-in own.key -outform der -out unusual".split())
+                own = files | {"cert": self.dir / "own.crt", "key": self.dir / "unusual"}
+                with self.subTest(kind, command=command):
+                    (self.expect_unreadable if IS_PURE_GO else self.expect_answer)(node, **own)
 
     def test_ed448_works_or_is_named(self):
         def check(node, **options):
             client = self.send("client", endpoints=node, timeout=5000, **files | options)
-            if not LACKS_ED448:
+            if not IS_PURE_GO:
                 client.ok()("describe", name="job").ok()
             elif "key" in options:
                 client.fails("InvalidArgument", "Ed448")
@@ -155,19 +189,22 @@ class Settings(Case):
         check(node, cert=self.dir / "own.crt", key=self.dir / "own.key")
         self.issue("curved", "root", is_ca=True, key="ed448")
         self.issue("below", "curved")
-        for name in ("below", "own") if LACKS_ED448 else ("below",):  # Debian 12's OpenSSL serves no such key
+        for name in ("below", "own") if IS_PURE_GO else ("below",):  # Debian 12's OpenSSL serves no such key
             check(self.start(f"{revocation.TLS.replace('node.', name + '.')}dir = {name}\ndisk_reserve = 4M\n")[1])
 
     def test_what_a_client_trusts(self):
         node, files = self.start_with_tls()
 
         def with_trust(*options):
-            return self.write("ca", self.call("openssl", "x509", "-in", "root.crt", "-trustout", *options).stdout)
+            return self.write("unusual", self.call("openssl", "x509", "-in", "root.crt", "-trustout", *options).stdout)
 
+        without_root = self.call("openssl", "x509", "-in", "main.crt", "-text").stdout
+        self.expect_answer(node, **files | {"ca": self.write("ca", without_root)})
+        if IS_PURE_GO:
+            self.expect_unreadable(node, **files | {"ca": with_trust()})
+            return
         self.expect_answer(node, **files | {"ca": with_trust()})
         self.expect_answer(node, **files | {"ca": with_trust("-addtrust", "serverAuth", "-setalias", "root")})
-        without_root = self.call("openssl", "x509", "-in", "main.crt").stdout
-        self.expect_answer(node, **files | {"ca": self.write("ca", without_root)})
         other = self.issue("other", None, is_ca=True)
         for options in ("-addreject", "serverAuth"), ("-addtrust", "emailProtection"):
             ca = self.write("both", other + (self.dir / with_trust(*options)).read_text())

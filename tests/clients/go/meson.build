@@ -22,7 +22,7 @@ test('suspend_go_pure', python,
 foreach name : ['settings', 'frozen', 'stalls', 'routine', 'slow_files']
     test(name + '_go_pure', python,
         args: [files('../conformance' / name + '.py'), go_pure.full_path() / 'interpreter'],
-        env: rig_environment + {'NO_ED448': '1', 'GATEWAY_ONLY': '1'},
+        env: rig_environment + {'PURE_GO': '1', 'GATEWAY_ONLY': '1'},
         depends: [go_pure, fencelock_tool, fencelockd],
         suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600)
 endforeach

@@ -8,6 +8,7 @@
  * Says for each kind of outcome how often it came; the exit code is 1 when memory was lost or an
  * outcome is none that fencelock.h promises. A crash is what it looks for, too. */
 #include <inttypes.h>
+#include <openssl/crypto.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -71,6 +72,21 @@ static void *realloc_for_uv(void *old, size_t size)
     return old == NULL ? counted(__libc_realloc(NULL, size)) : __libc_realloc(old, size);
 }
 
+/* OSSL_STORE_load() crashes if it cannot allocate the decoder of a key (OpenSSL 3.0 to 4.0), as
+ * src/client/README.md says. So OpenSSL's allocations succeed while a client reads its files. */
+static atomic_bool reads_files;
+
+static void *realloc_for_openssl(void *old, size_t size, const char *file, int line)
+{
+    (void)file, (void)line;
+    return atomic_load(&reads_files) ? realloc_for_uv(old, size) : realloc(old, size);
+}
+
+static void *malloc_for_openssl(size_t size, const char *file, int line)
+{
+    return realloc_for_openssl(NULL, size, file, line);
+}
+
 /* ---- What an application does ---- */
 
 static void ignore_loss(void *ctx, struct fl_lock *lock, enum fl_lost_cause cause, const char *by,
@@ -116,7 +132,9 @@ static int use(const char *endpoint, long n)
 
     snprintf(name, sizeof name, "memory/%ld", n); /* what an earlier turn lost expires in peace */
     atomic_store(&fail_at, n);
+    atomic_store(&reads_files, true);
     r = fl_client_new(endpoint, &options, &client, &error);
+    atomic_store(&reads_files, false);
     if (r == 0)
         r = fl_acquire(client, name, &wanted, &lock, &error);
     if (r == 0 && wanted.tier == FL_STRICT)
@@ -150,11 +168,11 @@ static int use_twice(const char *endpoint, long n, long *ret_lost)
     return r;
 }
 
-/* OpenSSL does not always tell that it was memory for which it could not read a file. */
+/* OpenSSL does not always tell that it was memory for which it could not verify a certificate. */
 static bool is_promised(int code)
 {
     return code == 0 || code == FL_E_NOMEM || code == FL_E_UNREACHABLE ||
-           (code == FL_E_INVALID && getenv("FENCELOCK_CA") != NULL);
+           (code == FL_E_TLS && getenv("FENCELOCK_CA") != NULL);
 }
 
 int main(int argc, char **argv)
@@ -166,6 +184,7 @@ int main(int argc, char **argv)
     if (argc < 2 || step < 1)
         return 2;
     uv_replace_allocator(malloc, realloc_for_uv, calloc, free);
+    CRYPTO_set_mem_functions(malloc_for_openssl, realloc_for_openssl, NULL);
     r = use(argv[1], -1); /* what libraries keep for good, they have after this */
     for (n = 0; r == 0 || n == 0 || atomic_load(&fail_at) < 0; n += step) {
         r = use_twice(argv[1], n, &lost);

@@ -240,13 +240,13 @@ class Certificates(Programs):
         self.call(*"openssl crl -in crl -outform der -out der".split())
         lines = crl.splitlines(True)
         for damaged in (ca.encode() + (self.dir / "der").read_bytes()[:-1], ca.encode() + crl.encode("utf-16"),
-                        ca + crl.replace("X509 CRL", "PKCS7"),
+                        ca + crl.replace("X509 CRL", "PKCS7"), ca + textwrap.indent(crl, "  ") + ca, ca.strip() + crl,
+                        ca + crl.replace("\n", " "), ca + "".join(lines[1:-1]),
                         ca + textwrap.indent(crl, "> "), ca + "".join(lines[1:-2]), ca + "".join(lines[:-1])):
             self.write("certs/ca.crt", damaged)
-            self.assertRegex(self.check(NODE + TLS, code=64).stderr, r"certs/ca.crt: line \d+ ")
-        for form in (self.call(*"openssl crl -in crl -text".split()).stdout, "\ufeff" + crl.replace("\n", "\r\n"),
-                     textwrap.indent(crl, "  "), crl.replace("\n", " "), "".join(lines[1:-1])):
-            self.write("certs/ca.crt", ca.strip() + form)
+            self.assertRegex(self.check(NODE + TLS, code=64).stderr, r"certs/ca.crt: line \d+ .*`openssl ")
+        for form in (self.call(*"openssl crl -in crl -text".split()).stdout, "\ufeff" + crl.replace("\n", "\r\n")):
+            self.write("certs/ca.crt", ca + form)
             self.assertIn("clients: 1 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
         _, endpoint = self.start(NODE + TLS)
         self.call(TOOL, "ls", code=69, ENDPOINTS=endpoint, CA="certs/ca.crt",
@@ -263,18 +263,40 @@ class Certificates(Programs):
     def test_dropping_the_old_ca_keeps_the_list_of_the_new_one(self):
         self.call(TOOL, "cert", "ca", "--renew")
         ca, crl = self.revoke()
-        forms = {"indented": ca + textwrap.indent(crl, " "), "one line": ca + crl.replace("\n", " "),
-                 "Base64": ca + "".join(crl.splitlines(True)[1:-1]),
-                 "PKCS #7": ca + self.call(*"openssl crl2pkcs7 -in crl".split()).stdout}
-        for form, text in forms.items():
+        self.write("certs/ca.crt", ca + textwrap.indent(crl, " "))
+        for command in ("ca", "--drop-old"), ("former", "--renew"):
+            self.assertIn("indented", self.call(TOOL, "cert", *command, code=70).stderr)
+        self.write("certs/ca.crt", "\ufeff" + (ca + crl).replace("\n", "\r\n"))
+        self.assertIn("clients: 2 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
+        self.call(TOOL, "cert", "ca", "--drop-old")
+        self.assertIn("clients: 1 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
+        self.assertIn("it is revoked", self.call(TOOL, "cert", "former", "--renew", code=70).stderr)
+
+    def test_the_manuals_commands_convert_the_other_forms(self):
+        ca, crl = self.revoke()
+        page = pathlib.Path(ROOT, "docs/reference/access.md").read_text()
+        commands = dict(re.findall(r"(?m)^\| ([^|]+) \| `([^`]+ > new)` \|$", page))
+        self.write("both", ca + crl)
+        makers = {
+            "a certificate in DER": ("openssl x509 -in certs/ca.crt -outform DER", ca),
+            "a revocation list in DER": ("openssl crl -in crl -outform DER", crl),
+            "a key in DER": ("openssl pkey -in certs/ca.key -outform DER", (self.dir / "certs/ca.key").read_text()),
+            "PKCS #7": ("openssl crl2pkcs7 -in crl -certfile certs/ca.crt", ca + crl),
+            "PKCS #7 in DER": ("openssl crl2pkcs7 -in crl -certfile certs/ca.crt -outform DER", ca + crl),
+            "bare Base64": ("openssl base64 -in both", ca + crl),
+            "indented PEM": ("sed 's/^/  /' both", ca + crl),
+            "UTF-16": ("iconv -f UTF-8 -t UTF-16 both", ca + crl),
+        }
+        self.assertEqual(commands.keys(), makers.keys())
+        for form, (maker, wanted) in makers.items():
             with self.subTest(form):
-                self.write("certs/ca.crt", text)
-                self.assertIn("clients: 2 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
-                self.call(TOOL, "cert", "ca", "--drop-old")
-                self.assertIn("clients: 1 CAs, 1 revocation lists", self.check(NODE + TLS).stdout)
-        for text in forms.values():
-            self.write("certs/ca.crt", text)
-            self.assertIn("it is revoked", self.call(TOOL, "cert", "former", "--renew", code=70).stderr)
+                self.call("sh", "-ec", f"{maker} > old; {commands[form]}")
+                blocks = re.findall(r"(?s)-----BEGIN .*?END .*?\n", (self.dir / "new").read_text())
+                self.assertEqual("".join(blocks), wanted)
+
+    def test_a_key_with_a_passphrase_is_refused(self):
+        self.call(*"openssl pkey -in certs/node-1.key -aes128 -passout pass:secret -out locked".split())
+        self.assertRegex(self.check(NODE + TLS, TLS_KEY="locked", code=64).stderr, "locked: line 1 .* a passphrase")
 
     def test_a_name_that_is_too_long_for_an_identity_is_reported(self):
         _, endpoint = self.start(NODE + TLS)

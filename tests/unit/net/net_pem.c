@@ -49,7 +49,6 @@ static void read_key(const char *before, const char *after)
 TEST(our_copies_of_a_key_are_wiped)
 {
     EVP_EncodeBlock(in_base64, (const unsigned char *)key, sizeof key - 1);
-    read_key("", "");
     read_key("-----BEGIN PRIVATE KEY-----\n", "-----END PRIVATE KEY-----\n");
     assert_true(n_freed > 0);
     assert_int_equal(n_copies, 0);

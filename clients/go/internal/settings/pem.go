@@ -1,88 +1,61 @@
 package settings
 
 import (
+	"bytes"
 	"crypto/x509"
-	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
 	"regexp"
 	"strings"
-
-	"github.com/fencelock/fencelock/clients/go/internal/backend"
 )
 
-var (
-	pemMarker  = regexp.MustCompile(`-----(BEGIN|END) [A-Z0-9 ]+-----`)
-	pemGap     = regexp.MustCompile(`\s*[\r\n]\s*`)
-	pemComment = regexp.MustCompile(`(?m)^[ \t]*[#;].*`)
-	// pemUnread matches data that the PEM parser would skip silently: binary data, or Base64 outside a block.
-	pemUnread = regexp.MustCompile(`[\x00-\x08\x0e-\x1f]|(^|-----END [A-Z0-9 ]+-----)\s*(MI|LS0t)\S{58}`)
-)
+// notRemark matches what pem.Decode must not skip, because it may be a revocation list: binary data, and outside
+// comments, the marker of a block or a line of Base64.
+var notRemark = regexp.MustCompile(`[\x00-\x08\x0e-\x1f]|(?m)(^|\r)[ \t]*(([^#;\s][^\r\n]*)?(BEGIN |-----END )|[A-Za-z0-9+/]{60})`)
+
+const howToConvert = "copy a damaged or indented block again. Convert DER with `openssl x509`, `openssl crl` or " +
+	"`openssl pkey` (-inform DER), PKCS #7 with `openssl pkcs7 -print_certs`, a TRUSTED CERTIFICATE with `openssl x509`, " +
+	"bare Base64 with `base64 -d`, and UTF-16 with `iconv`"
 
 // readPEM reads a file of certificates, keys and revocation lists. It returns the lists separately, and the rest as
-// normalized PEM. It accepts indented and concatenated files, and the formats that asPEM converts. It rejects a file
-// with a damaged block, because that block may be a revocation list.
+// PEM. It refuses a file that Go cannot read completely.
 func readPEM(path string) (plain []byte, lists revocationLists, _ error) {
 	text, err := readFile(path, 64<<20)
 	if err != nil {
 		return nil, nil, err
 	}
-	text = asPEM(text)
-	blocks, isWhole := decodePEM(text)
-	if !isWhole {
-		blocks, isWhole = decodePEM(pemComment.ReplaceAll(text, nil))
+	text = bytes.ReplaceAll(text, []byte("\ufeff"), nil) // each of several concatenated files may have one
+	refuse := func(at int, cause string) error {
+		return fmt.Errorf("%s: line %d %s: %s", path, 1+bytes.Count(text[:at], []byte("\n")), cause, howToConvert)
 	}
-	hasUnread := pemUnread.Match(text)
-	for i := 0; i < len(blocks); i++ {
-		if block := blocks[i]; block.Type == "PKCS7" || block.Type == "CMS" {
-			parts := openBundle(block.Bytes)
-			blocks, hasUnread = append(append(blocks[:i+1:i+1], parts...), blocks[i+1:]...), hasUnread || parts == nil
-		} else if block.Type == "X509 CRL" {
-			list, err := x509.ParseDERCRL(block.Bytes)
-			lists, isWhole = append(lists, list), isWhole && err == nil
-		} else if !strings.HasSuffix(block.Type, " CERTIFICATE") || makePlain(block) {
-			plain = append(plain, pem.EncodeToMemory(block)...)
+	for at := 0; ; {
+		block, rest := pem.Decode(text[at:])
+		start, end := len(text), len(text)-len(rest)
+		if block != nil {
+			start = bytes.LastIndex(text[:end], []byte("-----BEGIN "))
 		}
-	}
-	if !isWhole {
-		return nil, nil, fmt.Errorf("%s has a damaged PEM block", path)
-	}
-	if hasUnread {
-		backend.WarnOnce(path + " has data that has no effect, because it is not a certificate, key or revocation list: convert it")
-	}
-	return plain, lists, nil
-}
-
-func decodePEM(text []byte) (blocks []*pem.Block, isWhole bool) {
-	text = pemGap.ReplaceAll(pemMarker.ReplaceAll(text, []byte("\n$0\n")), []byte("\n"))
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		blocks = append(blocks, block)
-	}
-	return blocks, 2*len(blocks) == len(pemMarker.FindAll(text, -1))
-}
-
-// makePlain converts OpenSSL's "X509 CERTIFICATE" or "TRUSTED CERTIFICATE" block to a plain "CERTIFICATE". It returns
-// false if the block is invalid, or if its trust settings exclude server authentication.
-func makePlain(block *pem.Block) bool {
-	var cert asn1.RawValue
-	var uses struct {
-		Trusted  []asn1.ObjectIdentifier `asn1:"optional"`
-		Rejected []asn1.ObjectIdentifier `asn1:"optional,tag:0"`
-	}
-	rest, err := asn1.Unmarshal(block.Bytes, &cert)
-	if err == nil && len(rest) > 0 {
-		_, err = asn1.Unmarshal(rest, &uses)
-	}
-	block.Type, block.Bytes = "CERTIFICATE", cert.FullBytes
-	return err == nil && !includesServers(uses.Rejected) && (uses.Trusted == nil || includesServers(uses.Trusted))
-}
-
-func includesServers(uses []asn1.ObjectIdentifier) bool {
-	const serverAuth, anyUse = "1.3.6.1.5.5.7.3.1", "2.5.29.37.0"
-	for _, use := range uses {
-		if use.String() == serverAuth || use.String() == anyUse {
-			return true
+		if found := notRemark.FindIndex(text[at:start]); found != nil {
+			return nil, nil, refuse(at+found[0], "is not valid PEM")
 		}
+		if block == nil {
+			return plain, lists, nil
+		}
+		if plain, lists, err = appendBlock(plain, lists, block); err != nil {
+			return nil, nil, refuse(start, fmt.Sprintf("has a PEM block that Go cannot read (%v)", err))
+		}
+		at = end
 	}
-	return false
+}
+
+func appendBlock(plain []byte, lists revocationLists, block *pem.Block) (_ []byte, _ revocationLists, err error) {
+	switch {
+	case block.Type == "X509 CRL":
+		list, err := x509.ParseDERCRL(block.Bytes)
+		return plain, append(lists, list), err
+	case block.Type == "CERTIFICATE":
+		_, err = x509.ParseCertificate(block.Bytes)
+	case !strings.HasSuffix(block.Type, " KEY") && !strings.HasSuffix(block.Type, " PARAMETERS"):
+		err = fmt.Errorf("its type is %s", block.Type)
+	}
+	return append(plain, pem.EncodeToMemory(block)...), lists, err
 }
