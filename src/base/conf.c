@@ -63,8 +63,8 @@ static const char *find_hash(const char *literal)
     return NULL;
 }
 
-/* Returns a warning if a password contains what looks like quotes, a comment or a pasted special
- * character, and otherwise NULL. Those characters are kept, because any text can be a password. */
+/* Returns a warning if a password contains what looks like quotes or a comment, and otherwise NULL.
+ * Those characters are kept, because any text can be a password. */
 static const char *secret_doubt(const char *secret)
 {
     if (fl_value_quoted_len(secret) != 0)
@@ -73,7 +73,7 @@ static const char *secret_doubt(const char *secret)
     if (find_hash(secret) != NULL)
         return "has a #, which is treated as part of the password: to add a comment on this line, "
                "use ; instead";
-    return fl_value_lookalike_fault(fl_str_from(secret));
+    return NULL;
 }
 
 static const char *read_value(struct conf_reader *reader, struct fl_conf_entry *entry)
@@ -183,7 +183,6 @@ static void read_line(struct conf_reader *reader)
         reader->indent = text->indent;
         text->at = sign + 1;
     } else {
-        fl_text_refuse(text, fl_value_lookalike_fault(fl_str_from(text->at)));
         fl_text_refuse(text, "is not KEY = VALUE");
         return;
     }

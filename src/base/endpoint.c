@@ -72,12 +72,13 @@ const char *fl_endpoint_read(struct fl_str text, enum fl_port port, char out[FL_
 {
     /* A text that is cut off here is far too long for an address, and is refused below. */
     char copy[2 * FL_ENDPOINT_BYTES];
-    const char *host, *fault;
+    const char *host;
 
     text = fl_value_path(fl_value_trim(text));
-    fault = fl_value_lookalike_fault(text);
-    if (fault != NULL)
-        return fault;
+    for (size_t i = 0; i < text.len; i++) {
+        if ((uint8_t)text.data[i] > '~')
+            return "has a character that is not ASCII: type the address again";
+    }
     snprintf(copy, sizeof copy, "%.*s", FL_STR_ARGS(text));
     if (strchr(copy, '@') != NULL)
         return HAS_LOGIN;
@@ -95,6 +96,8 @@ static int append_endpoint(struct fl_buf *list, const char *item, enum fl_port p
 
     name_len = is_redis(port) && item[name_len] == '=' ? name_len + 1 : 0;
     fault = fl_endpoint_read(fl_str_from(item + name_len), port, endpoint, needs_tls);
+    if (fault == NULL) /* a server's name decides which locks it stores */
+        fault = fl_value_lookalike_fault((struct fl_str){item, name_len});
     /* A NAME=VALUE item without a port is probably an option of a connection string, as in
      * "host,password=x", and not a named server. */
     if (name_len != 0 && strchr(item, ':') == NULL)
@@ -110,38 +113,13 @@ static int append_endpoint(struct fl_buf *list, const char *item, enum fl_port p
     return fl_buf_try_put(list, ",", 1);
 }
 
-/* Whether the text is a few plain words, such as "not set". That is more likely a remark than a
- * list of hosts, and we must not send our credential to those hosts. */
-static bool is_phrase(const char *text)
-{
-    struct fl_str words = fl_value_trim(fl_str_from(text));
-
-    return strpbrk(text, "0123456789.,:-_") == NULL && memchr(words.data, ' ', words.len) != NULL;
-}
-
-/* Replaces Unicode spaces with ASCII spaces. They occur in lists that were copied from a web
- * page. */
-static void replace_unicode_spaces(char *text)
-{
-    static const char *const spaces[] = {"\xc2\x85", "\u00a0", "\u1680", "\u2000", "\u2001",
-                                         "\u2002",   "\u2003", "\u2004", "\u2005", "\u2006",
-                                         "\u2007",   "\u2008", "\u2009", "\u200a", "\u2028",
-                                         "\u2029",   "\u202f", "\u205f", "\u3000"};
-
-    for (size_t i = 0; i < FL_ARRAY_LEN(spaces); i++)
-        for (char *at = text; (at = strstr(at, spaces[i])) != NULL;)
-            memset(at, ' ', strlen(spaces[i]));
-}
-
-/* Returns the list without the quotes that enclose it. For client endpoints it also trims blanks
- * and replaces Unicode spaces. It edits `text` in place. */
+/* Returns the list without the quotes that enclose it. For client endpoints it also trims blanks.
+ * It edits `text` in place. */
 static char *unwrap_list(char *text, enum fl_port port)
 {
     if (port == FL_PORT_CLIENT) {
-        struct fl_str list;
+        struct fl_str list = fl_value_trim(fl_str_from(text));
 
-        replace_unicode_spaces(text);
-        list = fl_value_trim(fl_str_from(text));
         text += list.data - text;
         text[list.len] = '\0';
     }
@@ -160,11 +138,6 @@ int fl_endpoints_read(const char *text, enum fl_port port, char **ret_list, bool
     /* Check for a login before the list is split, because a password may contain commas. */
     if (strchr(text, '@') != NULL) {
         snprintf(why, FL_ENDPOINT_WHY_BYTES, "an endpoint " HAS_LOGIN);
-        return FL_E_INVALID;
-    }
-    if (is_phrase(text)) {
-        snprintf(why, FL_ENDPOINT_WHY_BYTES,
-                 "the endpoints are plain words, not addresses: write them as HOST:PORT,HOST:PORT");
         return FL_E_INVALID;
     }
     copy = strdup(text);

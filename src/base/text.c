@@ -98,7 +98,8 @@ static void cut_line(struct fl_text *text)
     text->next = end + (end[0] == '\r' && end[1] == '\n' ? 2 : 1);
     text->line++;
     line = fl_value_trim((struct fl_str){begin, (size_t)(end - begin)});
-    fl_text_refuse(text, fl_value_encoding_fault(line));
+    if (!fl_value_is_text(line))
+        fl_text_refuse(text, FL_VALUE_NOT_TEXT);
     text->at = begin + (line.data - begin);
     text->at[line.len] = '\0';
     text->indent = 0;
@@ -156,15 +157,14 @@ bool fl_text_word(struct fl_text *text, struct fl_text_word *ret_word)
         ret_word->text.len = fl_value_unquote(at, at);
     } else {
         ret_word->text.len = len = plain_len(at);
-        fl_text_refuse(text, len == 0 ? NOT_CLOSED : fl_value_lookalike_fault(ret_word->text));
+        if (len == 0)
+            fl_text_refuse(text, NOT_CLOSED);
     }
     at += len;
     next = at + strspn(at, FL_BLANKS);
     ret_word->has_comma = *next == ',' && (next == at || fl_is_blank(next[1]));
-    if (next == at && !ret_word->has_comma && !is_end_or_comment(at)) {
-        fl_text_refuse(text, fl_value_lookalike_fault(fl_str_from(at)));
+    if (next == at && !ret_word->has_comma && !is_end_or_comment(at))
         fl_text_refuse(text, "has a quote inside a word: quote the whole word");
-    }
     text->at = next + ret_word->has_comma;
     return !has_failed(text);
 }
@@ -179,9 +179,8 @@ char *fl_text_rest(struct fl_text *text)
 
         if (len == 0) {
             len = strcspn(word, FL_BLANKS);
-            fl_text_refuse(text, *word == '"'
-                                     ? NOT_CLOSED
-                                     : fl_value_lookalike_fault((struct fl_str){word, len}));
+            if (*word == '"')
+                fl_text_refuse(text, NOT_CLOSED);
         }
         end = word + len;
     } while (!is_end_or_comment(end) && !has_failed(text));
@@ -199,7 +198,7 @@ static bool needs_quotes(struct fl_str word)
         if (strchr(FL_BLANKS "\"'\\#", word.data[i]) != NULL)
             return true;
     }
-    return fl_value_lookalike_fault(word) != NULL || fl_value_encoding_fault(word) != NULL;
+    return fl_value_lookalike_fault(word) != NULL;
 }
 
 void fl_text_put_word(struct fl_buf *buf, struct fl_str word, bool is_quoted)

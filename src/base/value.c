@@ -32,6 +32,11 @@ bool fl_is_blank(char c)
     return c != '\0' && strchr(FL_BLANKS, c) != NULL;
 }
 
+bool fl_value_is_text(struct fl_str text)
+{
+    return text.len == 0 || (fl_str_is_utf8(text) && memchr(text.data, '\0', text.len) == NULL);
+}
+
 struct fl_str fl_value_trim(struct fl_str text)
 {
     while (fl_str_has_prefix(text, FL_STR(BYTE_ORDER_MARK)))
@@ -65,15 +70,6 @@ bool fl_value_is(struct fl_str text, const char *words)
 }
 
 /* --- What editors and web pages add --- */
-
-const char *fl_value_encoding_fault(struct fl_str text)
-{
-    if (fl_str_has_prefix(text, FL_STR("\xff\xfe")) || fl_str_has_prefix(text, FL_STR("\xfe\xff")))
-        return "is in UTF-16: save the file as UTF-8";
-    if (text.len != 0 && memchr(text.data, '\0', text.len) != NULL)
-        return "has a zero byte, as in UTF-16 or binary data: save the file as UTF-8";
-    return NULL;
-}
 
 /* Whether `text` starts with one of the non-ASCII `characters`. A byte search is enough, because in
  * UTF-8 one character cannot match in the middle of another. */

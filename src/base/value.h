@@ -14,7 +14,11 @@
  * append the names of our files to a directory. */
 #define FL_PATH_BYTES_MAX 4000
 
+#define FL_VALUE_NOT_TEXT "is not UTF-8 text: save the file as UTF-8"
+
 bool fl_is_blank(char c);
+/* Whether `text` is valid UTF-8 without a zero byte. */
+bool fl_value_is_text(struct fl_str text);
 /* Returns `text` without a leading byte order mark, and without blanks or line ends on either
  * side. */
 struct fl_str fl_value_trim(struct fl_str text);
@@ -25,10 +29,9 @@ struct fl_str fl_value_chomp(struct fl_str text);
  * and - and _ are treated as equal. */
 bool fl_value_is(struct fl_str text, const char *words);
 
-/* Returns an error text if the content of a file looks like UTF-16 or binary data, or else NULL. */
-const char *fl_value_encoding_fault(struct fl_str text);
 /* Returns an error text if `text` has a Unicode character that is invisible, or that looks like a
- * blank or a quote. Otherwise it returns NULL. */
+ * blank or a quote. Otherwise it returns NULL. It is for prefixes and identities, where such a
+ * character would silently keep a rule from matching. */
 const char *fl_value_lookalike_fault(struct fl_str text);
 
 /* Parses yes, true, on or 1 as true, and no, false, off or 0 as false. Returns false for any other

@@ -331,16 +331,33 @@ static void keep_stored_names(struct fl_options *o, const struct given *const *l
 
 /* --- Applying the values --- */
 
-/* Checks a value for lookalike characters, and for being set twice in one file. `earlier` is the
- * previous value of the same option, or NULL. */
+/* Quotes say that an unusual character is meant. */
+static const char *unquoted_lookalike_fault(const char *text)
+{
+    const char *fault = NULL;
+
+    for (size_t len; *text != '\0' && fault == NULL; text += len + strspn(text + len, ", \t")) {
+        len = fl_value_quoted_len(text);
+        if (len == 0) {
+            len = strcspn(text, ", \t");
+            fault = fl_value_lookalike_fault((struct fl_str){text, len});
+        }
+    }
+    return fault;
+}
+
+/* Checks prefixes and identities for lookalike characters, and any value for being set twice in one
+ * file. `earlier` is the previous value of the same option, or NULL. */
 static int check_given(struct collector *c, const struct given *given, const struct given *earlier)
 {
     unsigned traits = given->value.row->traits;
     const char *fault = NULL;
 
-    if (given->source != FILES && (traits & (PATH | NAME | SECRET)) == 0 &&
-        fl_value_quoted_len(given->value.text) == 0)
-        fault = fl_value_lookalike_fault(fl_str_from(given->value.text));
+    /* A zone or a data directory with such a character would silently be another one. These can be
+     * quoted only in a file. */
+    if ((traits & (PREFIX | IDENTITY | (given->source == FILES ? NAME | PATH : 0))) != 0 &&
+        !given->value.is_quoted)
+        fault = unquoted_lookalike_fault(given->value.text);
     if (given->source == FILES && earlier != NULL && earlier->path == given->path &&
         (traits & LIST) == 0) {
         if (earlier->section != given->section)

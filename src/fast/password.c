@@ -14,8 +14,8 @@ static const char *password_fault(struct fl_str content)
 {
     struct fl_str password = fl_value_trim(content);
 
-    if (fl_value_encoding_fault(content) != NULL)
-        return fl_value_encoding_fault(content);
+    if (!fl_value_is_text(content))
+        return FL_VALUE_NOT_TEXT;
     if (password.len == 0)
         return "is empty";
     return memchr(password.data, '\n', password.len) != NULL

@@ -92,12 +92,13 @@ static const char *read_credential(struct fl_text *text, struct fl_credential *c
 
     if (!fl_text_word(text, &who) || !fl_text_word(text, &hash))
         return "must be IDENTITY sha256:HASH [expires=DATE]";
+    if (!who.is_quoted)
+        fl_text_refuse(text, fl_value_lookalike_fault(who.text));
     if (who.has_comma)
         return "has a comma after the identity: remove the comma, or put it in quotes if it is "
                "part of the identity";
     credential->identity = who.text;
-    if (who.text.len == 0 || who.text.len > FL_IDENTITY_MAX || !fl_str_is_utf8(who.text) ||
-        fl_str_has_control(who.text))
+    if (who.text.len == 0 || who.text.len > FL_IDENTITY_MAX || fl_str_has_control(who.text))
         return "has an invalid identity: use 1 to 128 bytes of text in UTF-8";
     if (!read_digest(hash.text, credential->digest))
         return "has an invalid hash: use sha256: and 64 hex digits, as \"fencelock credential\" "

@@ -42,8 +42,10 @@ static void read_serial(struct parser *parser)
 /* Removes a wildcard. A doubtful word keeps the meaning that allows less. */
 static struct fl_str read_pattern(struct fl_text *text, struct fl_str word, bool is_quoted)
 {
-    if (!is_quoted)
+    if (!is_quoted) {
+        fl_text_refuse(text, fl_value_lookalike_fault(word));
         fl_text_refuse(text, fl_value_prefix(&word));
+    }
     if (!is_quoted && fl_value_is(word, "all any everyone everybody everything none"))
         fl_text_warn(text, "has a word such as \"all\" that is taken literally, as a name: write * "
                            "to match everything. If you do mean that name, quote it");

@@ -110,6 +110,8 @@ static void translate_subject(struct translation *t, enum line_kind kind, struct
 {
     bool is_name = kind == PREFIX || kind == NAME;
 
+    if (!word.is_quoted)
+        fl_text_refuse(&t->text, fl_value_lookalike_fault(word.text));
     /* A line has only one name or prefix, so a trailing comma is part of it, and not a
      * separator. */
     if (is_name && !word.is_quoted && word.text.data[word.text.len] == ',')

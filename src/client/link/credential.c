@@ -20,10 +20,8 @@
 /* A header value has no spaces or control characters. */
 static const char *secret_fault(struct fl_str secret)
 {
-    const char *fault = fl_value_encoding_fault(secret);
+    const char *fault = fl_value_is_text(secret) ? NULL : FL_VALUE_NOT_TEXT;
 
-    if (fault == NULL)
-        fault = fl_value_lookalike_fault(secret);
     for (size_t i = 0; i < secret.len && fault == NULL; i++) {
         if (fl_is_blank(secret.data[i]))
             fault = "has a space or line break within the secret: give only the secret itself";

@@ -23,10 +23,10 @@ ENDPOINTS = [
     "dns:///localhost:{port}", "DNS:///{node}", "dns:///http://{node}",
     ":{port}", "*:{port}", "127.0.0.1:0000000000{port}", "127.0.0.1:0,{node}", "{node}," * 70,
     " '{node}', \"{node}\",", ' "{node},{node}" ', "'{node} {node}'", "' {node} ', {node}", '"127.0.0.1":{port}',
-    '"\\127.0.0.1:{port}"', "\ufeff'{node}'", "{node},\ufeff{node}", "{node}\u00a0{node}\u3000", "{node},\u2003{node}",
+    '"\\127.0.0.1:{port}"', "\ufeff'{node}'", "{node},\ufeff{node}",
 ]
-WRONG_ENDPOINTS = ["3362", "::1", "a:1/b", "redis://a", "a:65536", "not set", "a:secret@b", "a:1?password=secret", ",",
-                   "\u201ca:1\u201d", "a\u200b:1", '"a:1', '"a:1,b:2" c:3']
+WRONG_ENDPOINTS = ["3362", "::1", "a:1/b", "redis://a", "a:65536", "a:secret@b", "a:1?password=secret", ",",
+                   "\u201ca:1\u201d", "a\u200b:1", "a:1,\u00a0b:2", "a:1\u3000", "größe.invalid:1", '"a:1', '"a:1,b:2" c:3']
 
 NAMES_OF_NODE = "IP:127.0.0.1,IP:::1,DNS:locks.example.com,DNS:node*.eu.example.com,URI:spiffe://example.com/locks"
 SERVER_NAMES = [None, "locks.example.com", "LOCKS.example.com", "locks.example.com.", ".example.com",
@@ -102,7 +102,7 @@ class Settings(Case):
         for text in ENDPOINTS:
             with self.subTest(text):
                 self.expect_answer(text.format(node=node, port=node.split(":")[-1]))
-        self.client("größe.invalid:1")  # it is looked up only for a call
+        self.client("locks.invalid:1")  # it is looked up only for a call
         self.refusal(self.client(f"https://{node}", timeout=500), "TLS")
 
     def test_wrong_endpoints(self):

@@ -100,7 +100,7 @@ class Options(Programs):
             self.assertIn(cause, said)
             self.assertRegex(said, "line 4 of conf|conf[:,] line 4")
         for encoding in ("utf-16", "utf-16-be"):
-            self.assertRegex(self.check(NODE.encode(encoding), code=64).stderr, "conf: line 1 .*UTF-16")
+            self.assertRegex(self.check(NODE.encode(encoding), code=64).stderr, "conf: line 1 is not UTF-8 text")
         for option in ("--rules=x", "--config=x"):
             self.assertIn("--zone needs a value", self.check(NODE, "--zone", option, code=64).stderr)
 

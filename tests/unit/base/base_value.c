@@ -86,7 +86,8 @@ TEST(endpoints_become_host_and_port)
 TEST(a_refused_endpoint_has_a_cause_and_no_password)
 {
     static const char *const cases[][2] = {{"a 6379", "no host"},
-                                           {"not set", "plain words"},
+                                           {"a:1,\u00a0b:2", "not ASCII"},
+                                           {"a=b:1,\u200bc=d:2", "invisible"},
                                            {"::1", "IPv6"},
                                            {"a:70000", "port"},
                                            {"a:1;b:2", "HOST:PORT"},

@@ -1,5 +1,5 @@
 /* Each of the five files is written twice from one seed: clean, and as people type it. Both must
- * mean the same. With one ambiguous character added, the message must name its line and cause.
+ * mean the same. With one ambiguous character added, the message must name its line.
  *
  *     SEEDS=100000 build/tests/unit/test_typed_files */
 #include "../test.h"
@@ -29,6 +29,7 @@ struct typist {
     unsigned line, n_words;
     unsigned slip_word, slip_line; /* the word that gets an ambiguous character; 0: none */
     const char *slip;
+    bool are_words_paths; /* they get none: the mistake shows when the file is opened */
 };
 
 /* The first is the clean form. */
@@ -84,7 +85,7 @@ static void word(struct typist *t, const char *pattern, unsigned number)
 {
     const char *quote = strchr(pattern, '*') == NULL ? FORM(t, "", "", "\"", "'") : "";
 
-    if (++t->n_words == t->slip_word) {
+    if (!t->are_words_paths && ++t->n_words == t->slip_word) {
         t->slip_line = t->line;
         type(t, t->slip);
     }
@@ -183,6 +184,7 @@ static void write_client(struct typist *t)
 {
     list(t, "endpoints", FORM(t, "n?.example:3362", "n?.example", "grpc://n?.example:3362/"),
          one_to(t, 30));
+    t->are_words_paths = true;
     setting(t, "ca", "/my certs/?.crt", one_to(t, 99));
     setting(t, FORM(t, "credential_file", "credential-file"), "/secret#?", one_to(t, 99));
 }
@@ -359,14 +361,25 @@ static int write_and_read(struct file_kind kind, uint64_t seed, struct typist *t
     return code;
 }
 
+/* "line 7", or for a whole list "line 5, 7, 8". */
+static bool names_line(const char *why, unsigned line)
+{
+    char *at = strstr(why, "line ");
+
+    for (at = at != NULL ? at + strlen("line") : NULL; at != NULL;
+         at = *at == ',' ? at + 1 : NULL) {
+        if (strtoul(at, &at, 10) == line)
+            return true;
+    }
+    return false;
+}
+
 static void check_seed(struct file_kind kind, unsigned seed)
 {
-    static const char *const slips[][2] = {
-        {"\u00a0", "no-break space"}, {"\u201c", "curly quotes"}, {"\u200b", "invisible"}};
+    static const char *const slips[] = {"\u00a0", "\u201c", "\u200b"};
     enum { CLEAN, TYPED, SLIPPED, N };
-    struct typist t[N] = {[CLEAN].is_clean = true, [SLIPPED].slip = slips[seed % 3][0]};
+    struct typist t[N] = {[CLEAN].is_clean = true, [SLIPPED].slip = slips[seed % 3]};
     struct reading r[N] = {0};
-    char line[32];
     int code;
 
     assert_int_equal(write_and_read(kind, seed, &t[CLEAN], &r[CLEAN]), FL_OK);
@@ -378,11 +391,8 @@ static void check_seed(struct file_kind kind, unsigned seed)
     }
     t[SLIPPED].slip_word = one_to(&t[TYPED], t[TYPED].n_words);
     code = write_and_read(kind, seed, &t[SLIPPED], &r[SLIPPED]);
-    snprintf(line, sizeof line, "line %u ", t[SLIPPED].slip_line);
-    if (code == FL_OK || strstr(r[SLIPPED].why, line) == NULL ||
-        strstr(r[SLIPPED].why, slips[seed % 3][1]) == NULL)
-        fail_msg("seed %u: expected %sand %s, got: %s", seed, line, slips[seed % 3][1],
-                 r[SLIPPED].why);
+    if (code == FL_OK || !names_line(r[SLIPPED].why, t[SLIPPED].slip_line))
+        fail_msg("seed %u: expected line %u, got: %s", seed, t[SLIPPED].slip_line, r[SLIPPED].why);
     for (int i = 0; i < N; i++) {
         fl_buf_deinit(&t[i].file);
         fl_buf_deinit(&r[i].meaning);
@@ -421,6 +431,34 @@ TEST(a_credentials_file_means_the_same_in_any_form)
 TEST(a_placement_file_means_the_same_in_any_form)
 {
     check_seeds((struct file_kind){write_placement, read_placement});
+}
+
+TEST(a_lookalike_in_a_prefix_or_identity_is_named_unless_it_is_quoted)
+{
+    static const struct {
+        int (*read)(struct reading *r);
+        const char *pattern;
+    } files[] = {
+        {read_rules, "serial 1\n\n\n? read a/\n"},
+        {read_rules, "serial 1\n\n\nops read a/, ?\n"},
+        {read_credentials, "\n\n\n? sha256:a1" ZEROS "\n"},
+        {read_placement, "version 1\ncoordinator eu\ncluster eu a:1\nprefix ? eu\nprefix * eu\n"},
+    };
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(files); i++) {
+        for (int is_quoted = 0; is_quoted < 2; is_quoted++) {
+            struct typist t = {0};
+            struct reading r = {0};
+
+            for (const char *c = files[i].pattern; *c != '\0'; c++)
+                type(&t, *c != '?' ? (char[]){*c, 0} : is_quoted ? "\"b\u200b/\"" : "b\u200b/");
+            r.file = fl_buf_str(&t.file);
+            assert_int_equal(files[i].read(&r), is_quoted ? FL_OK : FL_E_INVALID);
+            assert_true(is_quoted || strstr(r.why, "line 4 has an invisible character") != NULL);
+            fl_buf_deinit(&t.file);
+            fl_buf_deinit(&r.meaning);
+        }
+    }
 }
 
 /* Lock names get into stored tables, where only " and # are special. */

@@ -117,7 +117,7 @@ TEST(a_fault_in_the_rules_names_its_line)
         {"serial 1\na read \"x/", "line 2 has a quote that is not closed"},
         {"serial 1\na read x\"y\"", "line 2 has a quote inside a word"},
         {"serial 1\n\"\" read x/", "line 2 has an empty identity"},
-        {"serial 1\na read \xff", "line 2 is not valid UTF-8"},
+        {"serial 1\na read \xff", "line 2 is not UTF-8 text"},
         {"serial 1\n" TEN_WORDS TEN_WORDS TEN_WORDS TEN_WORDS TEN_WORDS TEN_WORDS TEN_WORDS "x",
          "line 2 has an unknown right"},
     };

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"unicode"
 )
 
 const defaultPort = ":3362"
@@ -26,9 +25,6 @@ func ParseEndpoints(text string) (endpoints []string, needsTLS bool, err error) 
 	// Check this before splitting the list, because a password may contain commas.
 	if text = trim(text); strings.Contains(text, "@") {
 		return nil, false, errors.New("an endpoint has a user name or password: give these in their own settings")
-	}
-	if strings.Contains(text, " ") && !strings.ContainsAny(text, "0123456789.,:-_") {
-		return nil, false, errors.New("the endpoints are plain words, not addresses: write them as HOST:PORT,HOST:PORT")
 	}
 	for _, item := range splitList(text) {
 		address := grpcScheme.ReplaceAllString(strings.TrimRight(trim(item), "/"), "")
@@ -50,7 +46,7 @@ func ParseEndpoints(text string) (endpoints []string, needsTLS bool, err error) 
 	return endpoints, needsTLS, err
 }
 
-func isSeparator(r rune) bool { return r == ',' || unicode.IsSpace(r) }
+func isSeparator(r rune) bool { return strings.ContainsRune(","+blanks, r) }
 
 // splitList splits text at commas and white space. The whole list may be in quotes, and so may the beginning of each
 // item.
@@ -77,11 +73,9 @@ func cutQuoted(text string) (inside, rest string) {
 	return inside, text[len(found):]
 }
 
-// isNotOfAddress reports whether r is invalid in an address. Letters of any script are allowed, but not characters that
-// resemble a separator or a quote.
-func isNotOfAddress(r rune) bool {
-	return r <= ' ' || strings.ContainsRune(`["';,=#$<\`, r) || r > '~' && !unicode.In(r, unicode.L, unicode.M, unicode.N)
-}
+func isNotASCII(r rune) bool { return r > '~' }
+
+func isNotOfAddress(r rune) bool { return r <= ' ' || strings.ContainsRune(`["';,=#$<\`, r) }
 
 func parseAddress(address string) (endpoint, problem string) {
 	start, end := 0, strings.Index(address+":", ":")
@@ -90,6 +84,8 @@ func parseAddress(address string) (endpoint, problem string) {
 	}
 	host, port := address[:end], address[end:]
 	switch {
+	case strings.IndexFunc(address, isNotASCII) >= 0:
+		return "", "has a character that is not ASCII: type the address again"
 	case strings.Contains(address, "://"):
 		return "", "has an unknown scheme: use HOST:PORT"
 	case strings.ContainsAny(address, "/?"):

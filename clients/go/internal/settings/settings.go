@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/fencelock/fencelock/clients/go/internal/backend"
@@ -138,8 +137,8 @@ func checkSecret(secret, field, subject string) error {
 	case len(secret) > 4096:
 		problem = "is longer than 4096 bytes"
 	case !utf8.ValidString(secret) || strings.Contains(secret, "\x00"):
-		problem = "is not UTF-8, perhaps UTF-16: save it as UTF-8"
-	case strings.IndexFunc(secret, unicode.IsSpace) >= 0:
+		problem = "is not UTF-8 text: save the file as UTF-8"
+	case strings.ContainsAny(secret, blanks):
 		problem = "has a space or line break within the secret: give only the secret itself"
 	case strings.IndexFunc(secret, isUnprintable) >= 0:
 		problem = "must be one word of printable ASCII characters"
@@ -151,4 +150,6 @@ func checkSecret(secret, field, subject string) error {
 
 func isUnprintable(r rune) bool { return r < ' ' || r > '~' }
 
-func trim(text string) string { return strings.TrimSpace(strings.TrimLeft(text, "\ufeff")) }
+const blanks = " \t\r\n\v\f"
+
+func trim(text string) string { return strings.Trim(strings.TrimLeft(text, "\ufeff"), blanks) }
