@@ -1,5 +1,6 @@
 #include "cli/show/moment.h"
 
+#include <ctype.h>
 #include <strings.h>
 #include <time.h>
 
@@ -33,16 +34,16 @@ static size_t count_digits(struct fl_str text)
     return n;
 }
 
-static bool take_number(struct fl_str *rest, size_t digits_min, size_t digits_max, int max,
-                        int *ret_number)
+/* Takes numbers in a format of strptime(), unless a further digit follows them. */
+static bool take_format(struct fl_str *rest, const char *format, struct tm *fields)
 {
-    size_t n = count_digits(*rest) < digits_max ? count_digits(*rest) : digits_max;
-    uint64_t number;
+    struct tm read = *fields;
+    const char *end = count_digits(*rest) != 0 ? strptime(rest->data, format, &read) : NULL;
 
-    if (n < digits_min || !fl_str_to_number((struct fl_str){rest->data, n}, (uint64_t)max, &number))
+    if (end == NULL || isdigit((unsigned char)*end))
         return false;
-    *ret_number = (int)number;
-    skip(rest, n);
+    *fields = read;
+    skip(rest, (size_t)(end - rest->data));
     return true;
 }
 
@@ -68,16 +69,13 @@ static bool parse_length(struct fl_str text, uint64_t *ret_ms)
 
 static bool parse_age(struct fl_str text, uint64_t now_ms, uint64_t *ret_unix_ms)
 {
-    bool is_ahead = take_word(&text, "+");
     uint64_t ms;
 
-    if (!is_ahead && !take_word(&text, "-") && text.len > 3 &&
+    if (!take_word(&text, "-") && text.len > 3 &&
         fl_value_is((struct fl_str){text.data + text.len - 3, 3}, "ago"))
         text.len -= 3;
     if (!parse_length(fl_value_trim(text), &ms))
         return false;
-    if (is_ahead)
-        return !__builtin_add_overflow(now_ms, ms, ret_unix_ms);
     *ret_unix_ms = ms < now_ms ? now_ms - ms : 0;
     return true;
 }
@@ -85,38 +83,27 @@ static bool parse_age(struct fl_str text, uint64_t now_ms, uint64_t *ret_unix_ms
 /* --- Days and times --- */
 
 struct moment {
-    /* The date and the time. If tm_mday is 0, the day is today plus `days_ahead`. */
+    /* The date and the time. If tm_mday is 0, the day is today minus `days_ago`. */
     struct tm fields;
-    int days_ahead, ms;
+    int days_ago, ms;
     bool has_zone;
     int offset_s; /* How many seconds the time zone is ahead of UTC. */
 };
 
 static bool take_day(struct fl_str *text, struct moment *moment)
 {
-    static const char *const names[] = {"yesterday", "today", "tomorrow"};
-    struct fl_str rest = *text;
-    struct tm day = {0}, normalized;
+    moment->days_ago = take_word(text, "yesterday");
+    return moment->days_ago != 0 || take_word(text, "today") ||
+           (count_digits(*text) == 4 && take_format(text, "%Y-%m-%d", &moment->fields));
+}
 
-    for (int i = 0; i < 3; i++) {
-        if (take_word(text, names[i])) {
-            moment->days_ahead = i - 1;
-            return true;
-        }
-    }
-    if (!take_number(&rest, 4, 4, 9999, &day.tm_year) || !take_word(&rest, "-") ||
-        !take_number(&rest, 1, 2, 12, &day.tm_mon) || !take_word(&rest, "-") ||
-        !take_number(&rest, 1, 2, 31, &day.tm_mday) || count_digits(rest) != 0)
-        return false;
-    day.tm_year -= 1900;
-    day.tm_mon--;
-    normalized = day;
-    (void)timegm(&normalized);
-    if (normalized.tm_mon != day.tm_mon)
-        return false;
-    moment->fields = day;
-    *text = rest;
-    return true;
+/* strptime() accepts the 31st of any month. */
+static bool is_real_day(struct tm day)
+{
+    int month = day.tm_mon;
+
+    (void)timegm(&day);
+    return day.tm_mon == month;
 }
 
 /* Parses the digits of a fraction of a second into milliseconds. Further digits are dropped. */
@@ -134,17 +121,14 @@ static bool take_fraction(struct fl_str *rest, int *ret_ms)
 static bool take_time(struct fl_str *text, struct moment *moment)
 {
     struct fl_str rest = *text;
-    struct moment read = *moment;
 
     (void)take_word(&rest, "T");
-    if (!take_number(&rest, 1, 2, 23, &read.fields.tm_hour) || !take_word(&rest, ":") ||
-        !take_number(&rest, 2, 2, 59, &read.fields.tm_min))
+    if (take_format(&rest, "%H:%M:%S", &moment->fields)) {
+        if ((take_word(&rest, ".") || take_word(&rest, ",")) && !take_fraction(&rest, &moment->ms))
+            return false;
+    } else if (!take_format(&rest, "%H:%M", &moment->fields)) {
         return false;
-    if (take_word(&rest, ":") &&
-        (!take_number(&rest, 2, 2, 59, &read.fields.tm_sec) ||
-         ((take_word(&rest, ".") || take_word(&rest, ",")) && !take_fraction(&rest, &read.ms))))
-        return false;
-    *moment = read;
+    }
     *text = rest;
     return true;
 }
@@ -153,17 +137,21 @@ static bool take_time(struct fl_str *text, struct moment *moment)
  * time. Names such as CST are refused, because they are ambiguous. */
 static bool parse_zone(struct fl_str rest, struct moment *moment)
 {
-    int sign, hours, minutes = 0;
+    struct tm offset = {0};
+    int sign;
 
     moment->has_zone = rest.len != 0;
     if (rest.len == 0 || fl_value_is(rest, "z utc gmt"))
         return true;
     sign = take_word(&rest, "+") ? 1 : take_word(&rest, "-") ? -1 : 0;
-    if (sign == 0 || !take_number(&rest, 2, 2, 23, &hours))
+    if (sign == 0 || count_digits(rest) % 2 != 0 ||
+        !take_format(&rest,
+                     rest.len == 2   ? "%H"
+                     : rest.len == 4 ? "%H%M"
+                                     : "%H:%M",
+                     &offset))
         return false;
-    if ((take_word(&rest, ":") || rest.len != 0) && !take_number(&rest, 2, 2, 59, &minutes))
-        return false;
-    moment->offset_s = sign * (3600 * hours + 60 * minutes);
+    moment->offset_s = sign * (3600 * offset.tm_hour + 60 * offset.tm_min);
     return rest.len == 0;
 }
 
@@ -178,7 +166,7 @@ static void fill_in_day(struct moment *moment, time_t now)
         localtime_r(&now, &today);
     moment->fields.tm_year = today.tm_year;
     moment->fields.tm_mon = today.tm_mon;
-    moment->fields.tm_mday = today.tm_mday + moment->days_ahead;
+    moment->fields.tm_mday = today.tm_mday - moment->days_ago;
 }
 
 /* Converts a local time to Unix time. When daylight saving time begins or ends, a local time can
@@ -207,6 +195,8 @@ static bool parse_day_and_time(struct fl_str rest, uint64_t now_ms, uint64_t *re
     bool has_day = take_day(&rest, &moment);
     time_t at;
 
+    if (moment.fields.tm_mday != 0 && !is_real_day(moment.fields))
+        return false;
     rest = fl_value_trim(rest);
     /* A day without a time may not have a numeric zone, because "-02:00" there was more likely
      * meant as a time. */

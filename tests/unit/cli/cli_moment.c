@@ -40,17 +40,16 @@ TEST(a_length_of_time_is_an_age)
     CHECK(BERLIN, {"0", NOW}, {"2027", NOW - 2027000}, {"0200", NOW - 200000},
           {" 1h 30 min\n", NOW - 90 * MINUTE}, {"99999d", 0}, {"-1h", NOW - HOUR},
           {"2 days ago", NOW - 2 * DAY}, {"1w", NOW - 7 * DAY}, {"-1.5 Weeks", NOW - 252 * HOUR},
-          {"1week 2d", NOW - 9 * DAY}, {"+1h", NOW + HOUR}, {"now", NOW});
+          {"1week 2d", NOW - 9 * DAY}, {"now", NOW});
 }
 
 TEST(a_time_without_a_zone_is_local)
 {
     CHECK(BERLIN, {"00:10", NOW - 20 * MINUTE}, {"2:00", NOW + 90 * MINUTE},
-          {"today", JAN_2 + 23 * HOUR}, {"Yesterday", JAN_2 - HOUR},
-          {"yesterday 23:00", JAN_2 + 22 * HOUR}, {"tomorrow", JAN_2 + 47 * HOUR},
-          {"2027-01-02", JAN_2 - HOUR}, {"2027-1-2  02:00", JAN_2 + HOUR},
-          {"2027-01-02T02:00:07", JAN_2 + HOUR + 7000}, {"2026-07-02 02:00", JAN_2 - 184 * DAY},
-          {"1969-01-01", 0});
+          {"0:5", NOW - 25 * MINUTE}, {"today", JAN_2 + 23 * HOUR}, {"Yesterday", JAN_2 - HOUR},
+          {"yesterday 23:00", JAN_2 + 22 * HOUR}, {"2027-01-02", JAN_2 - HOUR},
+          {"2027-1-2  02:00", JAN_2 + HOUR}, {"2027-01-02T02:00:07", JAN_2 + HOUR + 7000},
+          {"2026-07-02 02:00", JAN_2 - 184 * DAY}, {"1969-01-01", 0});
     CHECK("UTC0", {"02:00", JAN_2 + 2 * HOUR}, {"today", JAN_2});
 }
 
@@ -89,7 +88,9 @@ TEST(nothing_else_is_guessed)
                                         "UTC",
                                         "24:00",
                                         "02:60",
-                                        "2:0",
+                                        "+1h",
+                                        "tomorrow",
+                                        "02:00 +45",
                                         "02:00:",
                                         "02:00:00.",
                                         "2:00 pm",
