@@ -8,8 +8,7 @@
 /* If `why` reports a failed system call on `path`, adds the cause and what to do. */
 void fl_advise_on_path(const char *path, int code, char *why, size_t size);
 
-/* Edits `why` for a node that has too few peers to be rebuilt from them. The advice to rebuild it
- * is replaced with advice to restore it. */
-void fl_advise_lone_node(char *why, size_t size);
+/* What to do with the damaged directory of a node that has this many peers, including itself. */
+const char *fl_advice_on_damage(size_t n_peers);
 
 #endif

@@ -152,7 +152,7 @@ int fl_restore_read(const struct fl_restore *restore, struct fl_restore_source *
         fl_disk_view_init(&view);
         r = fl_survivor_read(&view, restore->backup, hash_key, ret_source, &fault);
         if (r == FL_E_CORRUPT)
-            fl_disk_view_advise(&fault, "restore another directory, or a backup");
+            fl_store_fault_advise(&fault, "restore another directory, or a backup");
         snprintf(why, WHY_BYTES, "%s", fault.text);
     } else {
         r = read_backup(restore, hash_key, ret_source, why);

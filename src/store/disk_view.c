@@ -82,11 +82,3 @@ int fl_disk_view_open_bytes(const void *data, size_t size)
         real->close(real, file);
     return r < 0 ? r : file;
 }
-
-void fl_disk_view_advise(struct fl_store_fault *fault, const char *advice)
-{
-    const char *remedy = strstr(fault->text, "; move the");
-    size_t len = remedy != NULL ? (size_t)(remedy - fault->text) : strlen(fault->text);
-
-    snprintf(fault->text + len, sizeof fault->text - len, "; %s", advice);
-}

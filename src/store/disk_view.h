@@ -13,8 +13,4 @@ void fl_disk_view_init(struct fl_disk *view);
 int fl_disk_view_open(struct fl_disk *view, const char *path, unsigned flags);
 int fl_disk_view_open_bytes(const void *data, size_t size);
 
-/* Replaces the store's advice in `fault` with `advice`. The store advises to use an empty
- * directory, which is right only for a node of a running cluster. */
-void fl_disk_view_advise(struct fl_store_fault *fault, const char *advice);
-
 #endif

@@ -599,9 +599,9 @@ static int check_unused(struct opening *o)
     return 0;
 in_use:
     fl_log__deinit(&log);
-    return fl_store__refuse(o->fault, FL_E_CORRUPT,
-                            "%s/identity is missing, but the directory contains data; %s",
-                            files->directory, FL_STORE_REMEDY);
+    return fl_store__refuse_damage(files, o->fault,
+                                   "%s/identity is missing, but the directory contains data",
+                                   files->directory);
 }
 
 static int create_store(struct opening *o)
@@ -648,16 +648,16 @@ static int refuse_gap(struct opening *o)
     const char *directory = o->store->files.directory;
 
     if (o->n_damaged != 0)
-        return fl_store__refuse(
-            o->fault, FL_E_CORRUPT,
+        return fl_store__refuse_damage(
+            &o->store->files, o->fault,
             "%.250s; this snapshot cannot be rebuilt from the log (entries %" PRIu64 " to %" PRIu64
-            ") and an older snapshot; %s",
-            o->damage.text, o->content.start_index, last_index(o), FL_STORE_REMEDY);
-    return fl_store__refuse(o->fault, FL_E_CORRUPT,
-                            "%s: the newest snapshot ends at entry %" PRIu64
-                            ", but the log starts at entry %" PRIu64
-                            ": the entries between them are missing; %s",
-                            directory, index, o->content.start_index, FL_STORE_REMEDY);
+            ") and an older snapshot",
+            o->damage.text, o->content.start_index, last_index(o));
+    return fl_store__refuse_damage(&o->store->files, o->fault,
+                                   "%s: the newest snapshot ends at entry %" PRIu64
+                                   ", but the log starts at entry %" PRIu64
+                                   ": the entries between them are missing",
+                                   directory, index, o->content.start_index);
 }
 
 /* Checks that the log continues the snapshot. If the node stopped while it installed a received
@@ -698,8 +698,8 @@ static int recover_store(struct opening *o, uint64_t start)
     if (r < 0)
         return r;
     if (o->segments.n == 0)
-        return fl_store__refuse(o->fault, FL_E_CORRUPT, "%s: all log files are missing; %s",
-                                files->directory, FL_STORE_REMEDY);
+        return fl_store__refuse_damage(files, o->fault, "%s: all log files are missing",
+                                       files->directory);
     r = fl_snapshot__load_newest(files, &store->snapshots, &o->snapshot, &o->n_damaged, &o->damage);
     if (r < 0)
         return fl_store__refuse(o->fault, r, "%s", o->damage.text);
@@ -805,6 +805,7 @@ static struct fl_store *store_new(const struct fl_store_config *config)
     store->files.disk = config->disk != NULL ? config->disk : fl_disk_real();
     strcpy(store->files.directory, config->directory);
     store->files.identity = config->identity;
+    store->files.remedy = config->remedy;
     store->files.seed = fl_format_seed(&config->identity);
     store->lock = store->vote.file = store->reserve.file = -1;
     store->synchronous = config->synchronous;

@@ -52,6 +52,8 @@ struct fl_disk_state {
 struct fl_store_fault {
     char text[512];
 };
+/* Appends what to do. */
+void fl_store_fault_advise(struct fl_store_fault *fault, const char *advice);
 
 /* What was read from the disk. Free it with fl_store_recovered_deinit(). */
 struct fl_store_recovered {
@@ -83,6 +85,7 @@ struct fl_store_config {
     /* Drops a damaged end of the log, with entries that may have been acknowledged. Only for the
      * source of a restore: a node must never vote with such a log. */
     bool salvages;
+    const char *remedy; /* ends the message about a damaged directory; borrowed; NULL: none */
     /* Called from the store's thread when fl_store_complete() has results. */
     void (*wake)(void *ctx);
     void *ctx;

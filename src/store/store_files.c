@@ -44,6 +44,28 @@ int fl_store__refuse(struct fl_store_fault *fault, int code, const char *format,
     return code;
 }
 
+int fl_store__refuse_damage(const struct fl_store_files *files, struct fl_store_fault *fault,
+                            const char *format, ...)
+{
+    va_list args;
+
+    if (fault == NULL)
+        return FL_E_CORRUPT;
+    va_start(args, format);
+    vsnprintf(fault->text, sizeof fault->text, format, args);
+    va_end(args);
+    if (files->remedy != NULL)
+        fl_store_fault_advise(fault, files->remedy);
+    return FL_E_CORRUPT;
+}
+
+void fl_store_fault_advise(struct fl_store_fault *fault, const char *advice)
+{
+    size_t len = strlen(fault->text);
+
+    snprintf(fault->text + len, sizeof fault->text - len, "; %s", advice);
+}
+
 int fl_store__refuse_later(const struct fl_store_files *files, struct fl_store_fault *fault)
 {
     return fl_store__refuse(fault, FL_E_VERSION,
@@ -180,8 +202,8 @@ int fl_store__identity_check(struct fl_store_files *files, struct fl_store_fault
     if (r == FL_E_VERSION)
         return fl_store__refuse_later(files, fault);
     if (r < 0)
-        return fl_store__refuse(fault, r, "%s/identity, offset 0: damaged (wrong checksum); %s",
-                                files->directory, FL_STORE_REMEDY);
+        return fl_store__refuse_damage(
+            files, fault, "%s/identity, offset 0: damaged (wrong checksum)", files->directory);
     r = compare_identity(files, &found, fault);
     if (r == 0)
         files->identity = found;
@@ -255,10 +277,11 @@ static int read_slots(const struct fl_store_files *files, struct fl_vote_file *f
         whole[slot] = r == 0 && fl_format_vote_decode(files->seed, slot, data, &votes[slot]);
     }
     if (!whole[0] && !whole[1])
-        return fl_store__refuse(fault, FL_E_CORRUPT,
-                                "%s/vote: both copies (offset 0 and %u) are damaged, so this node "
-                                "could vote twice in a term; %s",
-                                files->directory, FL_VOTE_SLOT_SPACING, FL_STORE_REMEDY);
+        return fl_store__refuse_damage(
+            files, fault,
+            "%s/vote: both copies (offset 0 and %u) are damaged, so this node "
+            "could vote twice in a term",
+            files->directory, FL_VOTE_SLOT_SPACING);
     if (!whole[0] || !whole[1])
         fl_warn("store",
                 "%s/vote: the copy at offset %u is damaged; repairing it from the other copy",
@@ -315,9 +338,9 @@ int fl_vote_file__open(const struct fl_store_files *files, struct fl_vote_file *
     file.file =
         fl_store__open_file(files, VOTE_NAME, FL_DISK_READ | FL_DISK_WRITE | FL_DISK_UNCACHED);
     if (file.file == FL_E_NOT_FOUND)
-        return fl_store__refuse(fault, FL_E_CORRUPT,
-                                "%s/vote is missing, so this node could vote twice in a term; %s",
-                                files->directory, FL_STORE_REMEDY);
+        return fl_store__refuse_damage(
+            files, fault, "%s/vote is missing, so this node could vote twice in a term",
+            files->directory);
     if (file.file < 0)
         return fl_store__refuse_io(files, fault, file.file, "opening", VOTE_NAME);
     counts = read_slots(files, &file, fault);

@@ -7,16 +7,12 @@
 #include "store/disk.h"
 #include "store/store_format.h"
 
-/* What to do with a damaged directory; ends an error message. */
-#define FL_STORE_REMEDY                                                                            \
-    "move the data directory away, start the node with an empty one, and run `fencelock node "     \
-    "replace`"
-
 struct fl_store_files {
     struct fl_disk *disk; /* borrowed */
     char directory[FL_STORE_PATH_MAX - 80];
     struct fl_store_identity identity;
     uint32_t seed;
+    const char *remedy; /* see struct fl_store_config */
 };
 
 /* For a directory on the real disk, without a store. FL_E_INVALID: the path is too long. */
@@ -29,6 +25,9 @@ char *fl_store__path(const struct fl_store_files *files, const char *name, char 
 /* Sets the text of `fault` (which may be NULL) and returns `code`. */
 int fl_store__refuse(struct fl_store_fault *fault, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* The same for a damaged directory: adds the remedy, and returns FL_E_CORRUPT. */
+int fl_store__refuse_damage(const struct fl_store_files *files, struct fl_store_fault *fault,
+                            const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* The same for a file that a later release wrote: FL_E_VERSION. */
 int fl_store__refuse_later(const struct fl_store_files *files, struct fl_store_fault *fault);
 /* The same for a failed disk operation on `name`. */

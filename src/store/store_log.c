@@ -543,10 +543,8 @@ struct recovery {
 
 static int refuse_segment(struct recovery *rec, size_t offset, const char *what)
 {
-    return fl_store__refuse(
-        rec->fault, FL_E_CORRUPT,
-        "%s/%s, offset %zu: %s; %s. If most nodes are damaged, use `fencelock restore` instead",
-        rec->log->files->directory, rec->image.name, offset, what, FL_STORE_REMEDY);
+    return fl_store__refuse_damage(rec->log->files, rec->fault, "%s/%s, offset %zu: %s",
+                                   rec->log->files->directory, rec->image.name, offset, what);
 }
 
 static void content_push(struct fl_log_content *content, struct fl_entry *entry)
@@ -826,12 +824,12 @@ static int check_place(struct recovery *rec, unsigned place, size_t previous_end
     if (header->number != rec->log->segments[place - 1].number + 1)
         return refuse_segment(rec, 0, "the previous log file is missing");
     if (header->previous_end != previous_end)
-        return fl_store__refuse(rec->fault, FL_E_CORRUPT,
-                                "%s/" FL_SEGMENT_PREFIX "%020" PRIu64
-                                ", offset %zu: damaged record (wrong checksum); the next log file "
-                                "shows that this is not an interrupted write; %s",
-                                rec->log->files->directory, header->number - 1, previous_end,
-                                FL_STORE_REMEDY);
+        return fl_store__refuse_damage(
+            rec->log->files, rec->fault,
+            "%s/" FL_SEGMENT_PREFIX "%020" PRIu64
+            ", offset %zu: damaged record (wrong checksum); the next log file "
+            "shows that this is not an interrupted write",
+            rec->log->files->directory, header->number - 1, previous_end);
     if (header->next_index != rec->next_index)
         return refuse_segment(rec, 0, "this log file does not continue the previous one");
     return 0;

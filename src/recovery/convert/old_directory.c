@@ -87,8 +87,9 @@ int fl_old_directory_init(struct fl_old_directory *old, const char *path,
     if (r == FL_OK)
         r = open_store(old, fault);
     if (r == FL_E_CORRUPT)
-        fl_disk_view_advise(fault, "convert without this directory if the remaining ones come from "
-                                   "a majority of the nodes, or restore a backup");
+        fl_store_fault_advise(fault,
+                              "convert without this directory if the remaining ones come from "
+                              "a majority of the nodes, or restore a backup");
     return r;
 }
 

@@ -252,7 +252,7 @@ class Recovery(Case):
         self.restore(self.backup)
         (self.data / "vote").unlink()
         alone = self.start_in_vain()
-        self.assertRegex(alone, "vote is missing.*Keep the damaged directory.*fencelock restore")
+        self.assertRegex(alone, "vote is missing.*keep the damaged directory.*fencelock restore")
         self.assertNotIn("node replace", alone)
         self.assertIn("node replace", self.start_in_vain(*(f"--peer={i}={free_address()}" for i in (1, 2, 3))))
 

@@ -89,7 +89,7 @@ class DamagedLogs(unittest.TestCase):
         return bed, token
 
     def assert_refuses(self, bed, node):
-        advice = "Keep the damaged directory" if len(bed.nodes) == 1 else "node replace.*damaged"
+        advice = "keep the damaged directory" if len(bed.nodes) == 1 else "node replace.*damaged"
         self.assertRaisesRegex(AssertionError, advice + ".*fencelock restore", bed.start, node)
 
     def assert_works(self, bed, held, old_token):
