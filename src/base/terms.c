@@ -99,7 +99,7 @@ const char *fl_name_fault(struct fl_str name)
 const char *fl_lease_fault(uint32_t lease_ms)
 {
     return lease_ms < FL_TERMS_LEASE_MS_MIN || lease_ms > FL_TERMS_LEASE_MS_MAX
-               ? "must be from 1000 to 2592000000, 30 days"
+               ? "must be from 1000 to 2592000000 ms (30 days)"
                : NULL;
 }
 
@@ -165,16 +165,16 @@ const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct 
     if (field != NULL)
         return field;
     if (is_fast && wait_ms > FL_TERMS_BASIC_WAIT_MS_MAX)
-        return fault("wait_ms", "must be at most 86400000, a day, with tier FAST", ret_why);
+        return fault("wait_ms", "must be at most 86400000 ms (a day) with tier FAST", ret_why);
     if (wait_ms > FL_TERMS_WAIT_MS_MAX)
-        return fault("wait_ms", "must be at most 2592000000, 30 days", ret_why);
+        return fault("wait_ms", "must be at most 2592000000 ms (30 days)", ret_why);
     if (is_fast && first.mode != EXCLUSIVE)
         return fault("mode", "must be EXCLUSIVE with tier FAST", ret_why);
     if (is_fast)
         return fault(terms->min_hold_ms != 0 ? "min_hold_ms" : fl_terms_beyond_basic(terms),
                      "is only valid for tier STRICT", ret_why);
     if (terms->min_hold_ms > FL_TERMS_LEASE_MS_MAX)
-        return fault("min_hold_ms", "must be at most 2592000000, 30 days", ret_why);
+        return fault("min_hold_ms", "must be at most 2592000000 ms (30 days)", ret_why);
     if (terms->resume && terms->lease_ms == 0)
         return fault("resume", "needs lease_ms", ret_why);
     if (terms->lease_ms != 0)

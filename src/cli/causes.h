@@ -6,8 +6,11 @@
 
 #include "cli/cli.h"
 
-/* Rewrites the error's message so that it names the CLI's options instead of the API's fields and
- * values. */
+/* The message about an invalid argument begins with the name of its field. If the error is about
+ * `field`, this replaces that name with `subject`. */
+void cli_name_field(struct fl_error_info *error, const char *field, const char *subject);
+
+/* Rewords the message by the error's field and reason, so that it names the CLI's option. */
 void cli_name_options(struct fl_error_info *error);
 
 /* Replaces the message of an FL_E_SESSION_GONE error with one that suits a session ID that the user
@@ -15,7 +18,7 @@ void cli_name_options(struct fl_error_info *error);
 void cli_explain_unknown_session(const char *session_id, struct fl_error_info *error);
 
 /* Replaces the message of an FL_E_STALE error from a force release. It looks the lock up on both
- * tiers, in order to explain why nothing was released. */
+ * tiers, in order to explain why nothing was released, and what to do. */
 void cli_explain_unknown_token(struct fl_client *client, const char *name, uint64_t token,
                                struct fl_error_info *error);
 

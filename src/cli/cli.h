@@ -133,6 +133,9 @@ bool cli_connect(struct cli_common *common, const struct fl_client_options *opti
 uint64_t cli_lease_until_ms(const struct fl_lock *lock);
 /* Prints the error and what to do. Returns the exit code. */
 int cli_request_error(const struct cli_common *common, const struct fl_error_info *error);
+/* For a command that knows better what to do. "": the message says it. */
+int cli_request_error_with_advice(const struct cli_common *common,
+                                  const struct fl_error_info *error, const char *advice);
 /* With --json, the error's document also has the verdict, which is borrowed. */
 int cli_request_error_with_verdict(const struct cli_common *common,
                                    const struct fl_error_info *error, json_t *verdict);

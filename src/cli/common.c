@@ -380,8 +380,10 @@ bool cli_connect(struct cli_common *common, const struct fl_client_options *opti
     if (options != NULL)
         with_timeout = *options;
     with_timeout.timeout_ms = common->timeout_ms;
-    if (fl_client_new(common->endpoints, &with_timeout, &common->client, &error) < 0)
+    if (fl_client_new(common->endpoints, &with_timeout, &common->client, &error) < 0) {
+        cli_name_field(&error, "name", "--client-name");
         common->exit_code = cli_request_error(common, &error);
+    }
     return common->client != NULL;
 }
 
@@ -443,9 +445,7 @@ static const char *advice_for(const struct fl_error_info *error)
         return strcmp(error->reason, "CANCELLED") != 0 ? "To wait for the lock, use --wait 30s."
                                                        : "";
     case FL_E_STALE:
-        return strstr(error->message, " fencelock ") == NULL
-                   ? "To see the current holder, run fencelock describe NAME."
-                   : "";
+        return "To see the current holder, run fencelock describe NAME.";
     case FL_E_CONFLICT:
         return strcmp(error->reason, "REQUEST_REUSED") == 0
                    ? "Repeat the command with the options that you used the first time."
@@ -476,15 +476,9 @@ bool cli_is_unreachable(const struct fl_error_info *error)
     return exit_code_of(error->code) == CLI_EXIT_UNREACHABLE;
 }
 
-int cli_request_error(const struct cli_common *common, const struct fl_error_info *error)
+static int print_error(const struct cli_common *common, const struct fl_error_info *error,
+                       json_t *verdict, const char *advice)
 {
-    return cli_request_error_with_verdict(common, error, NULL);
-}
-
-int cli_request_error_with_verdict(const struct cli_common *common,
-                                   const struct fl_error_info *error, json_t *verdict)
-{
-    const char *advice = advice_for(error);
     struct fl_error_info shown = *error;
 
     if (common->json) {
@@ -511,6 +505,23 @@ int cli_request_error_with_verdict(const struct cli_common *common,
     if (advice[0] != '\0')
         cli_print_message("%s\n", advice);
     return exit_code_of(error->code);
+}
+
+int cli_request_error(const struct cli_common *common, const struct fl_error_info *error)
+{
+    return print_error(common, error, NULL, advice_for(error));
+}
+
+int cli_request_error_with_advice(const struct cli_common *common,
+                                  const struct fl_error_info *error, const char *advice)
+{
+    return print_error(common, error, NULL, advice);
+}
+
+int cli_request_error_with_verdict(const struct cli_common *common,
+                                   const struct fl_error_info *error, json_t *verdict)
+{
+    return print_error(common, error, verdict, advice_for(error));
 }
 
 bool cli_read_whole(int fd, void *out, size_t size)

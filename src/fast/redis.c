@@ -16,6 +16,7 @@ struct fl_redis {
     redisReader *reader;
     struct fl_tls_terms terms;
     size_t n_pending;
+    bool has_opened;
     bool has_no_reply;                      /* connected, but nothing received so far */
     const struct fl_redis_handler *handler; /* NULL: closed by the user */
     void *ctx;
@@ -26,7 +27,7 @@ static void on_open(struct fl_conn *conn, void *ctx)
     struct fl_redis *redis = ctx;
 
     fl_conn_set_keepalive(conn, KEEPALIVE_S);
-    redis->has_no_reply = true;
+    redis->has_opened = redis->has_no_reply = true;
     if (redis->handler != NULL)
         redis->handler->on_open(redis->ctx);
 }
@@ -57,13 +58,12 @@ static void on_close(struct fl_conn *conn, void *ctx, int error, const char *why
 {
     struct fl_redis *redis = ctx;
 
-    (void)conn;
     /* This is how Redis treats clients without TLS. */
     if (redis->has_no_reply && redis->terms.tls == NULL && error == FL_E_CLOSED)
         why = "the server closed the connection without an answer: does it require TLS? Is it a "
               "proxy with no server behind it?";
     /* Without TLS, Redis waits for the end of a line. */
-    if (error == FL_E_TIMEOUT && strstr(why, "TLS handshake") != NULL)
+    if (!redis->has_opened && fl_conn_was_too_slow(conn))
         why = "TLS handshake timeout: try again, and check that this is a TLS port";
     if (redis->handler != NULL)
         redis->handler->on_close(redis->ctx, error, why);

@@ -40,7 +40,7 @@
     X(CREDENTIAL_EXPIRED, UNAUTHENTICATED,                                                         \
       "the credential has expired: get a new one; you can still release your locks")               \
     X(NO_LEADER, UNAVAILABLE,                                                                      \
-      "this gateway cannot reach a leader: retry with the same request_id, preferably at another " \
+      "this gateway cannot reach a leader: retry the same request, preferably at another "         \
       "endpoint")                                                                                  \
     X(NODE_UNREACHABLE, UNAVAILABLE,                                                               \
       "this gateway cannot reach any node: retry at another endpoint")                             \
@@ -49,8 +49,8 @@
       "an earlier change of members or of the leader is still in progress, or has not reached "    \
       "every node: retry shortly")                                                                 \
     X(SHUTTING_DOWN, UNAVAILABLE,                                                                  \
-      "this gateway is stopping: retry with the same request_id at another endpoint")              \
-    X(BUSY, RESOURCE_EXHAUSTED, "too many pending requests: retry later with the same request_id") \
+      "this gateway is stopping: retry the same request at another endpoint")                      \
+    X(BUSY, RESOURCE_EXHAUSTED, "too many pending requests: retry the same request later")         \
     X(RATE_LIMITED, RESOURCE_EXHAUSTED,                                                            \
       "too many requests per second for this client or lock name: slow down")                      \
     X(OVER_QUOTA, RESOURCE_EXHAUSTED,                                                              \
@@ -77,7 +77,7 @@
     X(WATCH_INTERRUPTED, ABORTED, "the watch missed changes: start it again without from_index")   \
     X(STRICT_ONLY, FAILED_PRECONDITION,                                                            \
       "this cluster allows only strict locks for this name: omit tier")                            \
-    X(FAST_TIER_FAILED, UNAVAILABLE, "the fast tier failed: retry with the same request_id")       \
+    X(FAST_TIER_FAILED, UNAVAILABLE, "the fast tier failed: retry the same request")               \
     X(FAST_LOCK_LOST, FAILED_PRECONDITION,                                                         \
       "a fast lock of this session is lost: stop the work that it protects, then release the "     \
       "lock")                                                                                      \
@@ -85,7 +85,7 @@
     X(WRONG_CLUSTER, FAILED_PRECONDITION,                                                          \
       "the request expects another cluster: check the endpoints")                                  \
     X(NAME_MOVING, UNAVAILABLE,                                                                    \
-      "the name is moving to another cluster: retry shortly with the same request_id")             \
+      "the name is moving to another cluster: retry the same request shortly")                     \
     X(OLD_PLACEMENT, FAILED_PRECONDITION,                                                          \
       "the placement table has changed since you read it: read it again, and repeat your edit")    \
     X(OTHER_PLACEMENT, FAILED_PRECONDITION,                                                        \

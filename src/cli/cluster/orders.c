@@ -57,8 +57,10 @@ static int force_release(struct cli_common *common, int argc, char **argv)
     if (!cli_connect(common, NULL))
         return common->exit_code;
     r = fl_force_release_hold(common->client, argv[optind], token, by, reason, &was_lease, &error);
-    if (r == FL_E_STALE)
+    if (r == FL_E_STALE) {
         cli_explain_unknown_token(common->client, argv[optind], token, &error);
+        return cli_request_error_with_advice(common, &error, "");
+    }
     if (was_lease)
         warn_of_lease("this was a lease. Its");
     return print_result(common, r, &error,
@@ -188,6 +190,8 @@ static int transfer_leader(struct cli_common *common, int argc, char **argv)
     if (!cli_parse_and_connect(common, argc, argv, options, 0, NULL))
         return common->exit_code;
     r = fl_transfer_leader(common->client, node_id, &error);
+    if (r < 0 && node_id == 0)
+        cli_name_field(&error, "node_id", "a new leader");
     if (r == 0 && node_id != 0)
         warn_if_lagging(common, node_id);
     return print_result(common, r, &error, "Transfer started: see fencelock status");

@@ -18,6 +18,7 @@
 #include "base/file.h"
 #include "base/process.h"
 #include "base/stderr.h"
+#include "cli/causes.h"
 #include "cli/cli.h"
 #include "cli/printing.h"
 #include "cli/run/exit_watch.h"
@@ -231,8 +232,10 @@ static void run_keeper(struct keeper *k)
     k->client_options.on_lost = on_lock_lost;
     k->client_options.ctx = k;
     k->client_options.timeout_ms = k->common->timeout_ms;
-    if (fl_client_new(k->common->endpoints, &k->client_options, &k->client, &k->error) == 0 &&
-        cli_acquire_lock(k->client, &k->request, dispatch_or_exit, k, &k->lock, &k->error) == 0) {
+    if (fl_client_new(k->common->endpoints, &k->client_options, &k->client, &k->error) < 0) {
+        cli_name_field(&k->error, "name", "--client-name");
+    } else if (cli_acquire_lock(k->client, &k->request, dispatch_or_exit, k, &k->lock, &k->error) ==
+               0) {
         if (record_lock(k, &report.record))
             report.exit_code = 0;
         else

@@ -111,6 +111,11 @@ class MistypedArguments(Case):
         self.assertIn("is a fast lock", self.force_release(self.name, token))
         bed.tool("release", self.file)
 
+    def test_the_token_of_a_lease_needs_its_id(self):
+        token = self.acquire("--lease", "1h")["token"]
+        self.assertIn("add --lease-id", bed.tool("release", "--name", self.name, "--token", token, code=64).stderr)
+        self.assertTrue(self.is_held())
+
     def test_a_cut_off_session_id_loses_no_lock(self):
         held = self.acquire()
         for words in ["end-session"], ["holds"], ["release", "--session"]:
@@ -127,18 +132,18 @@ class MistypedArguments(Case):
 
     def test_errors_name_options_instead_of_fields(self):
         for options, expected in {
-            "--at-least 31d": "--at-least must be at most 30d",
-            "--wait 31d": "--wait must be at most 30d",
-            "--wait 2d --tier fast": "--wait must be at most 1d with --tier fast",
-            "--ttl 2h": "--ttl must be between 1s and 1h",
-            "--lease 3h": "--lease must be at most 2 h",
-            "--take 2": "--take needs --limit",
-            "--take 3 --limit 2": "--take must be from 1 to --limit",
-            "--shared --tier fast": "--shared and --limit cannot be combined with --tier fast",
-            "--also b --tier fast": "--also cannot be combined with --tier fast",
-            "--lease 1m --tier fast": "--lease cannot be combined with --tier fast",
-            "--also b --newest-only": "--newest-only cannot be combined with --also",
-            "--also a": "--also has",
+            "--at-least 31d": "--at-least must be at most 2592000000 ms (30 days)",
+            "--wait 31d": "--wait must be at most 2592000000 ms (30 days)",
+            "--wait 2d --tier fast": "--wait must be at most 86400000 ms (a day) with tier FAST",
+            "--ttl 2h": "--ttl must be between 1",
+            "--lease 3h": "--lease must be at most 7200000 ms (2 h)",
+            "--take 2": "--take is only valid in mode COUNTED, with a limit",
+            "--take 3 --limit 2": "--take must be from 1 to the limit",
+            "--shared --tier fast": "the mode (--shared or --limit) must be EXCLUSIVE with tier FAST",
+            "--also b --tier fast": "--also) is only valid for tier STRICT",
+            "--lease 1m --tier fast": "--lease is only valid for tier STRICT",
+            "--also b --newest-only": "--newest-only is not valid for a set",
+            "--also a": "--also) has a name twice",
             "--value " + "v" * 1025: "--value is longer",
             "--client-name " + "c" * 129: "--client-name must be at most 128",
         }.items():

@@ -403,8 +403,8 @@ while True:
             self.assertEqual(self.fake.last_wait_ms, 30 * 86400000)
 
     def test_a_wrong_wait_is_explained(self):
-        for options, text in (("--wait", "ever"), 'or "forever"'), (("--wait", "31d"), "at most 30d"), \
-                (("--wait", "forever", "--newest-only"), "--wait must be at most 30d with --newest-only"):
+        for options, text in (("--wait", "ever"), 'or "forever"'), (("--wait", "31d"), "(30 days)"), \
+                (("--wait", "forever", "--newest-only"), "--wait must be at most 30 days with newest_only"):
             done = self.tool("run", "L", *options, "--", "true")
             self.assertEqual(done.returncode, 64)
             self.assertIn(text, done.stderr)

@@ -27,7 +27,7 @@ func (r *Request) Check() error {
 	case isFast && r.NewOption() != "":
 		return invalid(r.NewOption(), "is only valid for tier STRICT")
 	case r.MinHold > leaseMax:
-		return invalid("min_hold_ms", "must be at most 2592000000, 30 days")
+		return invalid("min_hold_ms", "must be at most 2592000000 ms (30 days)")
 	case len(r.Value) > 1024:
 		return invalid("value", "is longer than 1024 bytes")
 	case !utf8.ValidString(r.Value) || strings.Contains(r.Value, "\x00"):
@@ -45,7 +45,7 @@ func (r *Request) Check() error {
 // CheckLease checks the length of a lease or an extension.
 func CheckLease(length time.Duration) error {
 	if length < time.Second || length > leaseMax {
-		return invalid("lease_ms", "must be from 1000 to 2592000000, 30 days")
+		return invalid("lease_ms", "must be from 1000 to 2592000000 ms (30 days)")
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ package fault
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
@@ -124,19 +123,6 @@ var codeOfStatus = map[uint32]int{
 var codeOfReason = map[string]int{"SESSION_NOT_FOUND": SessionGone, "DISK_FULL": NoSpace, "MEMORY_FULL": NoSpace,
 	"STATES_DIFFER": NoSpace, WrongCluster: Unreachable, "STALE_TOKEN": Stale, "REQUEST_ENDED": Lost, "LEASE_NOT_FOUND": Lost}
 
-// withoutRetryAdvice removes the server's advice to retry with the same request_id from a message. Applications cannot
-// follow it, because they never see a request_id.
-func withoutRetryAdvice(message string) string {
-	failure, advice, _ := strings.Cut(message, ": retry ")
-	if !strings.Contains(advice, "the same request_id") {
-		return message
-	}
-	if _, cause, ok := strings.Cut(advice, " ("); ok {
-		return failure + " (" + cause
-	}
-	return failure
-}
-
 // FromStatus converts the status that a server has sent into an *Error.
 func FromStatus(status wire.Status) error {
 	code := codeOfStatus[status.Code]
@@ -151,6 +137,6 @@ func FromStatus(status wire.Status) error {
 	if status.Message == "" {
 		status.Message = fmt.Sprint("the call failed with gRPC code ", status.Code)
 	}
-	return &Error{Code: code, Reason: status.Reason, Message: withoutRetryAdvice(status.Message), Field: status.Field,
+	return &Error{Code: code, Reason: status.Reason, Message: status.Message, Field: status.Field,
 		RetryAfter: status.RetryAfter}
 }
