@@ -10,14 +10,12 @@ import subprocess
 import time
 import unittest
 
-from releases import released
 from rig import PATIENCE, ROOT, Bed, DiskBed, Prometheus, Redis, can_have_disks, free_address, wait_for
 
 with open(os.path.join(ROOT, "packaging", "monitoring", "dashboard.json")) as grafana:
     PANELS = {panel["title"]: panel for panel in json.load(grafana)["panels"]}
 SURVIVES, LAST = "locks survive the next failure", "the next failure stops locks"
 NO_LEADER = "no leader: no locks are granted"
-WITHOUT_UPTIME = "0de6ec05"  # release 0.10.0
 
 
 def eventually(check):
@@ -228,9 +226,8 @@ class RecentPast(Rig):
         label = r"(?:\s+[A-Z][a-z ]+)?\s+"  # on a phone, before each cell
         return label.join([f"{node}", role, re.escape(self.bed.peer(node)), f"<i>zone-{node}", uptime]) + r"\s"
 
-    def test_the_overview_shows_a_crash_beside_a_node_without_an_uptime(self):
+    def test_the_overview_shows_a_crash_and_the_uptimes(self):
         bed = Bed(3)
-        bed.programs[3] = f"{released.build(WITHOUT_UPTIME)}/bin/fencelockd"
         bed.own_options = {i: ["--zone", f"<i>zone-{i}"] for i in bed.nodes}
         self.start(bed)
         session, _ = self.hold("settler", "invoice/1")
@@ -238,15 +235,14 @@ class RecentPast(Rig):
         self.open(1)
         self.sees("recent-losses", main=r"Lost in 24 hours\s+(≥ )?1\s")
         up = r"(follower|leader)", r"[\d.]+ (m?s|min)"
-        for node, row in (1, up), (2, up), (3, (up[0], "–")):
-            self.sees("nodes", main=self.node_row(node, *row))
+        for node in bed.nodes:
+            self.sees("nodes", main=self.node_row(node, *up))
         self.bed.kill(2)
         self.sees("node-down", main=self.node_row(2, "unreachable", "–"))
         self.bed.start(2)
-        self.sees("node-back", main=self.node_row(2, *up), color="warn", head="3 of 3 voters",
-                  notices="mixed versions")
+        self.sees("node-back", main=self.node_row(2, *up), head="3 of 3 voters")
         uptimes = {node["node_id"]: node["uptime_ms"] for node in self.bed.json("status")["nodes"]}
-        self.assertEqual(sorted(uptimes, key=uptimes.get), [3, 2, 1])
+        self.assertEqual(sorted(uptimes, key=uptimes.get), [2, 3, 1])
 
 
 class StuckJobs(Rig):

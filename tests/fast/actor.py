@@ -20,12 +20,12 @@ NO_GATEWAY = free_address()
 class Actor:
     """Connects to `servers`; with "" it gets them from a gateway (`endpoints`)."""
 
-    def __init__(self, servers, ttl_ms=2000, clients=1, name="actor", endpoints=NO_GATEWAY, program=ACTOR,
+    def __init__(self, servers, ttl_ms=2000, clients=1, name="actor", endpoints=NO_GATEWAY,
                  lock_delay_ms=0, **environment):
         variables = {k: v for k, v in os.environ.items() if not k.startswith("FENCELOCK_REDIS")}
         variables.update(FENCELOCK_REDIS=servers, FENCELOCK_ENDPOINTS=endpoints,
                          **{"FENCELOCK_REDIS_" + k.upper(): v for k, v in environment.items()})
-        self.process = subprocess.Popen([program, str(ttl_ms), str(clients), name, str(lock_delay_ms)], text=True,
+        self.process = subprocess.Popen([ACTOR, str(ttl_ms), str(clients), name, str(lock_delay_ms)], text=True,
                                         env=variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.lines, self.seen = queue.Queue(), []
         threading.Thread(target=self.listen, daemon=True).start()

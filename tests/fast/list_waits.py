@@ -1,7 +1,7 @@
 """Which streams wait for their session's list (K13), and what a gateway's crash costs those that do not."""
 import unittest
 
-from fast.actor import ACTOR, LOCK, Actor
+from fast.actor import LOCK, Actor
 from fast.lists import ENTRIES
 from fast.other_server import names_by_server
 from releases import released
@@ -11,8 +11,8 @@ from rig.streams import Stream
 TTL_MS = 60_000
 
 
-def daemon_of(commit):
-    return f"{released.build(commit)}/bin/fencelockd"
+def released_daemon():
+    return f"{released.build(released.last())}/bin/fencelockd"
 
 
 class Tap(Proxy):
@@ -34,13 +34,13 @@ class Case(unittest.TestCase):
         tap = self.enterContext(Tap(self.enterContext(Redis()).address))
         return tap, self.start(tap.endpoint, *daemons)
 
-    def actor(self, bed, program=ACTOR):
-        return self.enterContext(Actor("gateway", TTL_MS, endpoints=bed.endpoints([1]), program=program))
+    def actor(self, bed):
+        return self.enterContext(Actor("gateway", TTL_MS, endpoints=bed.endpoints([1])))
 
-    def library_waits(self, *daemons, program=ACTOR):
+    def library_waits(self, *daemons):
         tap, bed = self.tapped(*daemons)
         bed.converged()
-        actor = self.actor(bed, program)
+        actor = self.actor(bed)
         actor.acquire("job")
         self.assertEqual(actor.release("job"), 0)
         return not tap.has_joint_release
@@ -95,18 +95,11 @@ class Crash(Case):
 
 class Releases(Case):
     def test_a_gateway_of_the_last_release_repairs_the_list_after_our_crash(self):
-        old = daemon_of(released.last())
+        old = released_daemon()
         self.expect_crash_to_cost_nothing(old, old, old)  # the old neighbours keep the cluster at their format level
 
-    def test_a_gateway_of_0_5_0_ignores_the_announcement(self):
-        self.assertTrue(self.library_waits(daemon_of("ee478d10")))
-
-    def test_a_library_of_0_5_0_waits(self):
-        build = released.build("ee478d10", "tests/fast/actor")
-        self.assertTrue(self.library_waits(DAEMON, program=f"{build}/tests/fast/actor"))
-
     def test_the_library_does_not_wait_beside_a_node_of_the_last_release(self):
-        self.assertFalse(self.library_waits(DAEMON, DAEMON, daemon_of(released.last())))
+        self.assertFalse(self.library_waits(DAEMON, DAEMON, released_daemon()))
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ if get_option('b_sanitize') == 'none'
     fast_programs += memory
 endif
 # With a tenth of a core, their many clients miss heartbeats, or Redis misses its timeout.
-need_idle_machine = ['fast_waiters_long', 'fast_waiters_valkey_long', 'fast_outages', 'fast_other_server']
+need_idle_machine = ['fast_waiters_long', 'fast_waiters_valkey_long']
 foreach name, spec : {
     'fast_locks': ['locks.py', 'redis-server'],
     'fast_waiters': ['waiters.py', 'redis-server', 'Order'],
@@ -51,23 +51,22 @@ test('fast_upgrade', python,
     env: rig_environment,
     depends: fast_programs + [fencelockd, fencelock_tool],
     suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600)
-test('fast_released_client', python,
-    args: files('../releases/released_fast_client.py'),
-    env: rig_environment,
-    depends: fast_programs + [fencelockd, fencelock_tool],
-    suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600)
 foreach name, spec : {
-    'fast_outages': ['outages.py', 'BesideReleases'],
-    'fast_other_server': ['other_server.py', 'BesideReleases'],
     'fast_list_waits_of_releases': ['list_waits.py', 'Releases'],
-    'fast_resumes_of_releases': ['resumes.py', 'Releases'],
     'fast_upgrade_of_shards': ['restarts.py', 'UpgradeOfShards'],
 }
     test(name, python,
         args: [files(spec[0]), spec[1]],
         env: rig_environment,
         depends: fast_programs + [fencelockd, fencelock_tool],
-        suite: ['releases', 'long'], protocol: 'exitcode', timeout: 1800, is_parallel: name not in need_idle_machine)
+        suite: ['releases', 'long'], protocol: 'exitcode', timeout: 1800)
+endforeach
+foreach name : ['outages', 'other_server']
+    test('fast_' + name, python,
+        args: files(name + '.py'),
+        env: rig_environment,
+        depends: fast_programs + [fencelockd, fencelock_tool],
+        suite: ['fast', 'long'], protocol: 'exitcode', timeout: 1800, is_parallel: false)
 endforeach
 # Valkey 9.1 has other words for the errors in scripts.
 foreach name, spec : {'outages': ['outages.py', 'Outages'], 'cluster': ['redis_cluster.py', 'Slots'], 'settings': ['redis_settings.py', 'Settings']}

@@ -12,9 +12,8 @@ import unittest
 import grpc
 
 from cluster.gateway.fast_tier import FAST
-from fast.actor import ACTOR, LOCK, Actor
-from releases import released
-from rig import DAEMON, Bed, Redis
+from fast.actor import LOCK, Actor
+from rig import Bed, Redis
 from rig.sessions import now
 
 TTL_S = 15
@@ -53,8 +52,7 @@ class Direct:
     servers = ""
 
     def __init__(self, trial):
-        self.actor = trial.enter_context(
-            Actor(self.servers, 1000 * TTL_S, endpoints=trial.bed.endpoints(), program=trial.actor))
+        self.actor = trial.enter_context(Actor(self.servers, 1000 * TTL_S, endpoints=trial.bed.endpoints()))
 
     def acquire(self, name):
         self.actor.tell(f"acquire {name} 0")
@@ -126,15 +124,14 @@ def names_by_server(actor, failing, count):
 
 
 class Trial(contextlib.ExitStack):
-    def __init__(self, daemon, actor, failure, restarts):
+    def __init__(self, failure, restarts):
         super().__init__()
-        self.daemon, self.actor, self.failure, self.restarts = daemon, actor, failure, restarts
+        self.failure, self.restarts = failure, restarts
         self.is_over = threading.Event()
 
     def start(self):
         self.failing, *self.healthy = servers = [self.enter_context(Redis()) for _ in range(3)]
         self.bed = Bed(nodes=3, options=["--redis", ",".join(server.address for server in servers)])
-        self.bed.programs = dict.fromkeys(self.bed.nodes, self.daemon)
         self.enter_context(self.bed)
         (self.queue, *_), self.names = names_by_server(Direct(self).actor, self.failing, 200)
 
@@ -180,25 +177,16 @@ class Trial(contextlib.ExitStack):
 
 
 class Failures(unittest.TestCase):
-    releases = {}
-
-    @classmethod
-    def setUpClass(cls):
-        builds = {version: released.build(commit, "tests/fast/actor") for version, commit in cls.releases.items()}
-        cls.builds = {version: (f"{path}/bin/fencelockd", f"{path}/tests/fast/actor")
-                      for version, path in builds.items()} | {"this tree": (DAEMON, ACTOR)}
-
     def play(self, failure):
-        with concurrent.futures.ThreadPoolExecutor(2 * len(self.builds)) as pool:
-            runs = {restarts: [pool.submit(Trial(*build, failure, restarts).run) for build in self.builds.values()]
-                    for restarts in (False, True)}
-        print(f"\n{failure.__name__}, of {WORKERS}: {' / '.join(self.builds)}")
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            runs = {restarts: pool.submit(Trial(failure, restarts).run) for restarts in (False, True)}
+        print(f"\n{failure.__name__}, of {WORKERS}:")
         for restarts, (kind, first_lock) in itertools.product(runs, GROUPS):
-            lost, blocked = zip(*(run.result()[kind, first_lock] for run in runs[restarts]))
+            lost, blocked = runs[restarts].result()[kind, first_lock]
             print(f"  {restarts=!s:5} {kind.__name__:8} {first_lock:6} {lost=} {blocked=}", flush=True)
             lacks_list = kind is Unary and first_lock == "shared" and failure is not full
             with self.subTest(restarts=restarts, kind=kind.__name__, first_lock=first_lock):
-                self.assertEqual((lost[-1], blocked[-1]), (WORKERS if lacks_list else 0, 0))
+                self.assertEqual((lost, blocked), (WORKERS if lacks_list else 0, 0))
 
     def test_a_dead_server(self):
         self.play(dead)
@@ -214,10 +202,6 @@ class Failures(unittest.TestCase):
 
     def test_a_server_that_loads_its_data(self):
         self.play(loading)
-
-
-class BesideReleases(Failures):
-    releases = {"0.3.0": "eb4e60ea", "0.4.0": "c447fb11", "0.5.0": "ee478d10"}
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
-"""One of three Redis servers has an everyday fault, under direct, stream and unary clients: with this tree, and with
-the real releases. Prints a table for each fault."""
+"""One of three Redis servers has an everyday fault, under direct, stream and unary clients. Prints a table for each
+fault."""
 import collections
 import concurrent.futures
 import contextlib
@@ -13,9 +13,8 @@ import unittest
 import grpc
 
 from cluster.gateway.fast_tier import FAST
-from fast.actor import ACTOR, Actor
-from releases import released
-from rig import DAEMON, Bed, Proxy, Redis, wait_for
+from fast.actor import Actor
+from rig import Bed, Proxy, Redis, wait_for
 from rig.redis_deployments import RedisCluster, follow, replicate
 from rig.sessions import now
 from rig.streams import Stream
@@ -183,20 +182,16 @@ KINDS = Direct, OnStream, Unary
 
 
 class Trial(contextlib.ExitStack):
-    """One fault, with one build."""
-
-    def __init__(self, fault, daemon, actor):
+    def __init__(self, fault):
         super().__init__()
-        self.servers, self.programs = self.enter_context(fault()), (daemon, actor)
+        self.servers = self.enter_context(fault())
         self.counts, self.blames, self.clients = collections.Counter(), set(), []
 
     def start(self):
         self.servers.start()
         self.bed = Bed(nodes=1, options=["--redis", self.servers.addresses])
-        self.bed.programs[1] = self.programs[0]
         self.enter_context(self.bed)
-        self.actor = self.enter_context(
-            Actor("", 1000 * TTL_S, endpoints=self.bed.endpoints(), program=self.programs[1]))
+        self.actor = self.enter_context(Actor("", 1000 * TTL_S, endpoints=self.bed.endpoints()))
         names = [f"n{i}" for i in range(200)]
         self.struck, self.spared = [], []
         for name in names:
@@ -251,30 +246,17 @@ class Trial(contextlib.ExitStack):
 
 
 class Outages(unittest.TestCase):
-    releases = {}
-
-    @classmethod
-    def setUpClass(cls):
-        cls.builds = {"this tree": (DAEMON, ACTOR)}
-        for version, commit in cls.releases.items():
-            build = released.build(commit, "tests/fast/actor")
-            cls.builds[version] = f"{build}/bin/fencelockd", f"{build}/tests/fast/actor"
-
     def play(self, fault, loses_struck=False):
-        trials = {version: self.enterContext(Trial(fault, *build)) for version, build in self.builds.items()}
-        with concurrent.futures.ThreadPoolExecutor(len(trials)) as pool:
-            ours, *others = pool.map(Trial.run, trials.values())
-        print(f"\n{fault.__name__}, of {CLIENTS}: {' / '.join(trials)}")
+        trial = self.enterContext(Trial(fault)).run()
+        print(f"\n{fault.__name__}, of {CLIENTS}:")
         for kind in KINDS:
-            cells = (f"{column} {'/'.join(str(t.counts[kind, column]) for t in trials.values())}" for column in COLUMNS)
+            cells = (f"{column} {trial.counts[kind, column]}" for column in COLUMNS)
             print(f"  {kind.__name__:9}", "   ".join(cells), flush=True)
-        self.assertEqual(ours.blames, set())
+        self.assertEqual(trial.blames, set())
         for kind, column in itertools.product(KINDS, COLUMNS):
             with self.subTest(kind=kind.__name__, column=column):
-                count = ours.counts[kind, column]
-                self.assertEqual(count, CLIENTS if loses_struck and column == "lost struck" else 0)
-                self.assertLessEqual(count, min((other.counts[kind, column] for other in others), default=count))
-        wait_for(lambda: not ours.lists_that_stay(), "the lists to end with their sessions")
+                self.assertEqual(trial.counts[kind, column], CLIENTS if loses_struck and column == "lost struck" else 0)
+        wait_for(lambda: not trial.lists_that_stay(), "the lists to end with their sessions")
 
     def test_a_dead_server(self):
         self.play(Dead, loses_struck=True)
@@ -293,10 +275,6 @@ class Outages(unittest.TestCase):
 
     def test_a_resharding(self):
         self.play(Resharding)
-
-
-class BesideReleases(Outages):
-    releases = {"0.3.0": "eb4e60ea", "0.2.0": "15dc6d8f"}
 
 
 if __name__ == "__main__":

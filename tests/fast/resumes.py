@@ -5,10 +5,9 @@ import time
 import unittest
 
 from cluster.gateway import floods as h2
-from fast.actor import ACTOR, LOCK, Actor
+from fast.actor import LOCK, Actor
 from fast.other_server import names_by_server
-from releases import released
-from rig import DAEMON, PATIENCE, Bed, Redis
+from rig import PATIENCE, Bed, Redis
 from rig.calls import lock_pb2
 from rig.streams import Stream
 
@@ -16,10 +15,9 @@ TTL_S = 20
 
 
 class TwoServers(unittest.TestCase):
-    def start(self, n_names, daemon=DAEMON):
+    def start(self, n_names):
         self.failing, self.healthy = self.enterContext(Redis()), self.enterContext(Redis())
         self.bed = Bed(nodes=1, options=["--redis", f"{self.failing.address},{self.healthy.address}"])
-        self.bed.programs[1] = daemon
         self.enterContext(self.bed).fast_tier(1)
         with Actor("", 60000, endpoints=self.bed.endpoints()) as actor:
             (self.queue, *_), self.jobs = names_by_server(actor, self.failing, n_names)
@@ -29,8 +27,8 @@ class TwoServers(unittest.TestCase):
         self.bed.start(1)
         self.bed.fast_tier(1)
 
-    def expect_jobs_to_survive(self, failure, program=ACTOR):
-        actor = self.enterContext(Actor("gateway", 1000 * TTL_S, endpoints=self.bed.endpoints(), program=program))
+    def expect_jobs_to_survive(self, failure):
+        actor = self.enterContext(Actor("gateway", 1000 * TTL_S, endpoints=self.bed.endpoints()))
         for name in self.queue, *self.jobs:
             actor.acquire(name)
         actor.release(self.queue)
@@ -148,19 +146,6 @@ class Library(TwoServers):
         self.assertNotEqual(resumed.opened.next_page_token, "")
         self.assertEqual(len(resumed.hear("opened").holds), len(holds))
         self.assertEqual(resumed.hear("keep_alive_ack").seq, 1000)
-
-
-class Releases(TwoServers):
-    """Without a failure, the list has the locks."""
-
-    def test_a_gateway_of_0_4_0_ignores_the_names(self):
-        self.start(500, released.build("c447fb11") + "/bin/fencelockd")
-        self.expect_jobs_to_survive(lambda: None)
-
-    def test_a_client_of_0_4_0_needs_no_names(self):
-        build = released.build("c447fb11", "tests/fast/actor")
-        self.start(500)
-        self.expect_jobs_to_survive(lambda: None, f"{build}/tests/fast/actor")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""With a long list of strict prefixes, the scripts of all releases refuse the same names on one Redis."""
+"""With a long list of strict prefixes, today's scripts and the last release's refuse the same names on one Redis."""
 import pathlib
 import re
 import unittest
@@ -9,7 +9,7 @@ from rig import ROOT, Redis
 KEY, STRICT = "fencelock:strict", [3]
 TEAMS = [f"team-{i}/payout/" for i in range(100)]
 ODD = ["x", "%]^-", "größe", "1" * 64, *("y" * n + "z" for n in range(20, 63, 7))]
-RELEASE = released.source("ee478d10")
+RELEASE = released.source(released.last())
 
 
 def script(tree, name):
@@ -24,8 +24,7 @@ class StrictPrefixes(unittest.TestCase):
         self.acquires = {tree: self.redis("SCRIPT", "LOAD", script(tree, "acquire.lua")) for tree in (ROOT, RELEASE)}
 
     def store(self, prefixes, tree=ROOT):
-        text = script(tree, "common.lua") + script(tree, "guard.lua")  # the first releases have no includes
-        self.redis("EVAL", text, 1, KEY, ",".join(prefixes))
+        self.redis("EVAL", script(tree, "guard.lua"), 1, KEY, ",".join(prefixes))
 
     def acquire(self, name, tree=ROOT):
         return self.redis("EVALSHA", self.acquires[tree], 3, "token", KEY, f"lock:{name}", "PUBLISH", "process",
@@ -40,7 +39,7 @@ class StrictPrefixes(unittest.TestCase):
             self.assertIsInstance(self.acquire("a", tree), int)
 
     def test_a_prefix_counts_at_once_whichever_release_adds_it(self):
-        for tree in ROOT, *map(released.source, released.commits()):
+        for tree in ROOT, RELEASE:
             self.redis("FLUSHALL")
             self.store(TEAMS)
             self.store(ODD, tree)

@@ -245,7 +245,7 @@ class TestSafety(InParts):
 
 
 class ReleaseCheck(Committed):
-    copied = "scripts/release-check", "scripts/tree-id", ".gitignore", "meson.build", "tests/releases/commits"
+    copied = "scripts/release-check", "scripts/tree-id", ".gitignore", "meson.build"
 
     def test_it_continues_with_what_has_failed_or_not_run(self):
         self.write("note", NOTE).chmod(0o755)
@@ -255,7 +255,7 @@ class ReleaseCheck(Committed):
         self.commit()
         command, every = ("scripts/release-check", "targets"), ["build/fails", "build/hangs", "build/passes"]
         self.assertRegex(self.interrupt(*command),
-                         r"not run: committed .* programs-\S+ make-hangs\nfailed: make-fails\n")
+                         r"not run: committed .* containers make-hangs\nfailed: make-fails\n")
         self.assertEqual(self.ran(), every)
         self.call(*command, code=1, CONTINUE="1")
         self.assertEqual(self.ran(), every[:2])

@@ -8,7 +8,7 @@ import released
 class Golden(unittest.TestCase):
     def test_released_formats_are_still_pinned(self):
         released.need_history()
-        for commit in released.commits(since=released.BINARY_SINCE):
+        for commit in released.commits(since=released.GOLDEN_SINCE):
             files = list(pathlib.Path(released.source(commit), "tests/golden").glob("*.hex"))
             self.assertTrue(files, f"release {commit} has no golden files")
             for file in files:

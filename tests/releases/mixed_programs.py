@@ -14,49 +14,24 @@ import released
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
 USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
-# Their tests that expect a behaviour which was corrected since (CHANGELOG.md).
-CORRECTED = {
-    # The garbage collector released a lock while its work continued.
-    "4a3fb76": {"test_a_forgotten_lock_is_released", "test_a_grant_for_a_cancelled_task_is_released"},
-    # It asserts that `with` returns the lock object itself. On the second thread, that object must answer with the
-    # second token, and the first hold with the first: they cannot be one object. Today's copy keeps the other checks.
-    "15dc6d8f": {"test_a_second_thread_waits_and_gets_its_own_token"},
-    # A connection's timeout is now retryable.
-    "ee478d10": {"TestOnlyALossOrAnEndedTransactionIsRetryable"},
-    # An election led again while a listener of its last leadership ran, or waited for another election's listener.
-    "dc70d3d4": {"test_a_queued_on_elected_runs", "test_a_queued_on_elected_does_not_run_after_a_close",
-                 "test_a_queued_on_elected_does_not_run_after_a_resignation",
-                 "test_a_queued_on_elected_does_not_run_after_a_loss", "aQueuedOnElectedDoesNotRunAfterAResignation",
-                 "aQueuedOnElectedDoesNotRunAfterALoss"},
-}
-# In several releases, it expects that a block succeeds although it has closed its client, and so lost its lock.
-CORRECTED_IN_ALL = {"aBlockThatClosesItsClientDoesNotWaitForItself"}
-# These match the words of a message that was rewritten. Today's copies make the same checks with the new words.
-REWORDED = {
-    "test_a_misspelt_variable_is_named_once", "test_a_release_from_a_pool_warns_after_a_refused_request",
-    "test_the_holder_releases_without_a_warning_after_a_refused_request",
-    "test_zero_permits_warn_unless_they_are_the_default",
-}
-# It cancels a leader that may still be reporting its loss. Today's copy waits for that.
-RACY = {"TestLeadersFollowEachOther"}
-JUNIT = "org.junit.runner.JUnitCore"
+# The names of their cases that expect a behaviour which has changed since. Give the reason for each, and write its
+# upgrade step into CHANGELOG.md. Empty this set when you add a release.
+CHANGED = set()
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
-           "tests/clients/go-installed", *interface.packages.TARGETS]
+           "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]
 
 
-def build_with_users(commit):
-    java_tests = "tests/clients/java-tests" if commit == "4a3fb76" else "tests/clients/java/java-tests"
-    return pathlib.Path(released.build(commit, *TARGETS, java_tests)).resolve()
-
-
-def java_filter(build, left_out):
+def java_filter(build):
     """The arguments that go before JUnit's main class, if the release has such tests."""
     sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/java/*Test.java"))
-    names = left_out & set(re.findall(r"void (\w+)", sources))
+    names = CHANGED & set(re.findall(r"void (\w+)", sources))
     return [pathlib.Path(__file__).resolve().with_name("JUnitExcept.java"), ",".join(names)] if names else []
 
 
-class Case(unittest.TestCase):
+class Mixed(unittest.TestCase):
+    def setUp(self):
+        self.old = pathlib.Path(released.build(released.last(), *TARGETS)).resolve()
+
     def scratch(self):
         return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
@@ -68,18 +43,13 @@ class Case(unittest.TestCase):
             listed = listed.replace(str(old), str(new))
         tests = {test["name"]: test for test in json.loads(listed)}
         python, go = tests["client_python"]["cmd"], tests["client_go"]["cmd"]
-        left_out = RACY | (REWORDED | CORRECTED_IN_ALL | CORRECTED.get(build.parent.name, set()) if replaced else set())
         go_sources = "".join(path.read_text() for path in build.parent.glob("**/*_test.go"))
-        go_cases = set(re.findall(r"func ((?:Test|Example)\w*)", go_sources)) - left_out
+        go_cases = set(re.findall(r"func ((?:Test|Example)\w*)", go_sources)) - CHANGED
         self.assertTrue(go_cases)
         go.append(f"-test.run=^({'|'.join(go_cases)})$")  # Go 1.19 has no -test.skip
-        if replaced:
-            sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
-            cases = set(re.findall(r"def (test_\w+)", sources)) - left_out
-            python += [f"-k*.{case}" for case in cases]
-            java = tests["client_java"]["cmd"]  # since 0.6.0 a script, which adds the main class after its arguments
-            place = java.index(JUNIT) if JUNIT in java else len(java)
-            java[place:place] = java_filter(build, left_out)
+        sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
+        python += [f"-k*.{case}" for case in set(re.findall(r"def (test_\w+)", sources)) - CHANGED]
+        tests["client_java"]["cmd"] += java_filter(build)  # the script adds the main class after its arguments
         # A released tree has no git history, from which its tests could read the releases before it.
         for commit in released.commits():
             released.source(commit)
@@ -96,12 +66,12 @@ class Case(unittest.TestCase):
         shutil.copy(BUILD / "bin/fencelockd", both)
         return {"FENCELOCK_BIN": both}
 
-    def run_users_on_new_libraries(self, old, environment):
+    def run_users_on_new_libraries(self, old):
         """C and Java programs are not compiled again."""
         go = self.scratch() / "go"
         subprocess.run([old.parent / "tests/clients/go/build", BUILD / "clients/go/package", go], check=True)
         paths = "tests/clients/python-installed", "tests/clients/node/node-installed", "clients/java/package"
-        self.run_users(old, environment | {"LD_LIBRARY_PATH": BUILD / "src/client"},
+        self.run_users(old, {"LD_LIBRARY_PATH": BUILD / "src/client"},
                        [(old / "tests/clients/go-installed", go), *((old / path, BUILD / path) for path in paths)])
 
     def check_tool(self, tool, node):
@@ -109,11 +79,6 @@ class Case(unittest.TestCase):
         fields = {fact for fact in interface.recorded() - interface.accepted_breaks() if fact.startswith("json")}
         seen = interface.programs.tour(tool / "bin/fencelock", node / "bin/fencelockd", self.scratch())
         self.assertEqual(fields - seen, set())
-
-
-class Mixed(Case):
-    def setUp(self):
-        self.old = build_with_users(released.last())
 
     def test_the_record_is_that_of_the_real_release(self):
         self.assertEqual(interface.recorded(), interface.facts_of_last_release())
@@ -126,7 +91,7 @@ class Mixed(Case):
         self.run_users(self.old, self.new_nodes(self.old))
 
     def test_released_programs_on_new_libraries_with_released_nodes(self):
-        self.run_users_on_new_libraries(self.old, {})
+        self.run_users_on_new_libraries(self.old)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,6 @@
 import os
 
 from .bed import Bed
-from .paths import DAEMON
 from .waiting import wait_for
 from .web import ask_http
 
@@ -10,10 +9,9 @@ from .web import ask_http
 class Site:
     """A bed with one node, whose data is replaced. Its tool runs in the directory `root`."""
 
-    def __init__(self, test, program=DAEMON):
+    def __init__(self, test):
         self.bed = Bed(nodes=1, http=True)
         test.addCleanup(self.bed.__exit__)
-        self.bed.programs[1] = program
         self.grpc, self.peer, self.http = self.bed.endpoints(), self.bed.peer(1), self.bed.http[1]
         self.root = self.bed.dir
         self.dir = os.path.join(self.bed.nodes[1].dir, "data")

@@ -10,7 +10,7 @@ import traceback
 from pathlib import Path
 
 from clients.conformance.protocol import Interpreter
-from rig import BIN, DAEMON, Daemon, Proxy, Redis, environment, free_ports, tool, wait_for
+from rig import BIN, Daemon, Proxy, Redis, environment, free_ports, tool, wait_for
 
 MINUTE = 60_000
 SERVER_NAME = "locks.test"  # only in the certificate: no connection works without this option
@@ -19,7 +19,7 @@ ENVIRONMENT = environment(BIN=BIN)
 
 
 class Service:
-    def __init__(self, stack, program=DAEMON):
+    def __init__(self, stack):
         self.dir = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         self.redis = stack.enter_context(Redis())
         self.endpoints, peer, self.dead_endpoints = (f"127.0.0.1:{port}" for port in free_ports(3))
@@ -37,7 +37,7 @@ class Service:
             "--peer-listen", peer, "--peer", f"1={peer}", "--peer-name", f"1={SERVER_NAME}", "--log-level", "error",
             "--tls-cert", "certs/node.crt", "--tls-key", "certs/node.key", "--tls-ca", self.ca,
             "--credentials", "credentials", "--rules", "rules", "--redis", self.redis.address,
-            program=program, cwd=self.dir, env=ENVIRONMENT, stderr=None)).await_ready()
+            cwd=self.dir, env=ENVIRONMENT, stderr=None)).await_ready()
         self.operator("sessions")
 
     def tool(self, *arguments, **environment):

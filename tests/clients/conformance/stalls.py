@@ -5,13 +5,11 @@
 import time
 
 from clients.conformance.kinds import HOUR
-from clients.conformance.runner import MINUTE, Service, main
-from releases import released
+from clients.conformance.runner import MINUTE, main
 
 SCENARIOS, SLOW_SCENARIOS = [], []
 scenario, slow_scenario = SCENARIOS.append, SLOW_SCENARIOS.append
 SHORT_TTL = 10_000
-LEVEL_4 = "c447fb11"
 
 
 @scenario
@@ -132,16 +130,6 @@ def a_lease_that_nobody_has_used_leaves_no_minimum_hold(s):
     request.fails("Unavailable")
     proxy.holds_answers = False
     s.acquire(other, wait=MINUTE).ok()
-
-
-@slow_scenario
-def an_older_cluster_at_least_releases_a_lease_that_nobody_has_used(s):
-    s.service = Service(s, program=f"{released.build(LEVEL_4)}/bin/fencelockd")
-    other = s.client()
-    proxy, _, request = unanswered_lease(s, other, 8000, lease=HOUR)
-    request.fails("Unavailable")
-    proxy.holds_answers = False
-    s.wait_for(lambda: other("describe", name=s.name).ok().received("blocker"), "the release")
 
 
 @slow_scenario

@@ -12,8 +12,7 @@ from clients.conformance.runner import ENVIRONMENT, MINUTE
 from cluster.gateway import proxies
 from cluster.security import revocation
 from cluster.daemon.typed_input import NODE, Programs
-from releases import released
-from rig import Nginx, Proxy, Site, free_ports, wait_for
+from rig import Nginx, Site, free_ports, wait_for
 
 
 class Case(Programs):
@@ -188,31 +187,6 @@ class Clusters(Case):
 
 
 class OtherPrograms(Case):
-    def test_a_released_node_grants_nothing_without_its_option(self):
-        client = self.client(Site(self, f"{released.build('4a3fb76')}/bin/fencelockd").create().grpc)
-        for option in {"value": "v"}, {"lease": MINUTE}, {"newest_only": 1}, {"names": "shared:a,shared:b"}:
-            client("acquire", name="job", wait=MINUTE, **option).fails("Error", "0.1.0")
-        client("acquire", name="plain", wait=MINUTE, permits=2).ok(slot=-1)
-        self.assertEqual(names(client, ""), ["plain"])
-
-    def test_a_released_node_grants_no_part_of_several_permits(self):
-        for commit in "4a3fb76", "15dc6d8f":
-            client = self.client(Site(self, f"{released.build(commit)}/bin/fencelockd").create().grpc)
-            for option in {}, {"lease": MINUTE}:
-                client("acquire", name="gpu", wait=MINUTE, permits=4, take=2, **option).fails("Error", "0.3.0")
-            self.assertEqual(names(client, ""), [])
-            client("acquire", name="gpu", wait=MINUTE, permits=4, take=1).ok(slots="" if commit == "4a3fb76" else "0")
-
-    def test_release_0_2_0_behaves_as_before(self):
-        proxy = self.enterContext(Proxy(Site(self, f"{released.build('15dc6d8f')}/bin/fencelockd").create().grpc))
-        client = self.client(proxy.endpoint)
-        wait_for(lambda: "token" in client("acquire", name="level 2", lease=MINUTE).answer(), "format level 2")
-        client("acquire", name="job", shared=1).ok()
-        client("acquire", name="job", wait=MINUTE).fails("Error", "mode")
-        newest = queue_lease(client, 1, newest_only=1)
-        proxy.disconnect()
-        newest.fails("Unavailable")
-
     def test_nginx_with_few_streams_and_a_node_that_restarts(self):
         site, [port] = Site(self).create(), free_ports(1)
         server = proxies.from_page("nginx").replace("4362", f"127.0.0.1:{port}").replace("10.0.0.1:3362", site.grpc)

@@ -30,19 +30,20 @@ def pay(number):
 
 @unittest.skipUnless(importlib.util.find_spec("pytest"), "this Python has no pytest")
 class Page(Case):
-    def examples(self, of_releases):
-        return pages.examples("python", "python", self.node.endpoints, of_releases)
+    def examples(self, of_last_release):
+        found = pages.examples("python", "python", self.node.endpoints, of_last_release)
+        self.assertGreater(len(found), 5)
+        return found
 
     def test_each_example_runs(self):
-        self.check_all(self.examples(of_releases=False))
+        self.check_all(self.examples(of_last_release=False))
 
-    def test_each_example_of_an_earlier_release_runs(self):
+    def test_each_example_of_the_last_release_runs(self):
         released.need_history()
-        todays = {example.code for example in self.examples(of_releases=False)}
-        self.check_all([example for example in self.examples(of_releases=True) if example.code not in todays])
+        todays = {example.code for example in self.examples(of_last_release=False)}
+        self.check_all([example for example in self.examples(of_last_release=True) if example.code not in todays])
 
     def check_all(self, examples):
-        self.assertGreater(len(examples), 5)
         for title, code in examples:
             if not title.startswith((*pages.NEED_A_DATABASE, "Repeat after a pause")):
                 with self.subTest(title):

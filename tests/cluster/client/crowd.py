@@ -40,9 +40,9 @@ def spread(count):
 class Jobs(contextlib.ExitStack):
     """Commands under `fencelock run`. `through` is a command that runs a program on the clients' host."""
 
-    def __init__(self, count, environment, through=(), tool=TOOL):
+    def __init__(self, count, environment, through=()):
         super().__init__()
-        self.jobs = [self.enter_context(Process(*through, tool, "run", new_name(), "--", "sh", "-c", "echo; read line",
+        self.jobs = [self.enter_context(Process(*through, TOOL, "run", new_name(), "--", "sh", "-c", "echo; read line",
                                                 env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                                 stderr=subprocess.DEVNULL)) for _ in spread(count)]
         assert all(job.stdout.readline() for job in self.jobs), "a job did not start"

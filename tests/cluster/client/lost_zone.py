@@ -9,11 +9,9 @@ import unittest
 
 from clients.conformance.surroundings import events_until
 from cluster.client.crowd import INTERPRETERS, OUTAGE_S, Crowd, Jobs, harm_to
-from releases import released
 from rig import Bed, Certs, run
 from rig.netbox import can_part_networks
 
-ONE_DIAL_AT_A_TIME = "737cacb8"
 BALANCER = "10.99.0.200"
 HOLDERS = 60
 CALLERS = 5
@@ -37,11 +35,11 @@ class LostZone(unittest.TestCase):
             crowd.call(CALLERS)
             crowd.arrive(2)
 
-    def start_jobs(self, count, **more):
-        return self.enterContext(Jobs(count, self.environment, self.through, **more))
+    def start_jobs(self, count):
+        return self.enterContext(Jobs(count, self.environment, self.through))
 
     def zone(self, has_leader):
-        """Neighbours in the list of endpoints, which is the worst case for the control."""
+        """Neighbours in the list of endpoints, which is the worst case for a client that tries them in turn."""
         nodes, first = len(self.bed.nodes), self.bed.leader() - has_leader
         return [(first + i) % nodes + 1 for i in range(nodes // 2)]
 
@@ -57,15 +55,12 @@ class LostZone(unittest.TestCase):
             fault(node)
         time.sleep(OUTAGE_S)
 
-    def test_two_dark_followers_stop_only_the_jobs_of_the_control(self):
-        old_tool = f"{released.build(ONE_DIAL_AT_A_TIME)}/bin/fencelock"
+    def test_two_dark_followers_stop_no_job(self):
         self.start(5)
-        control, jobs = self.start_jobs(HOLDERS, tool=old_tool), self.start_jobs(HOLDERS)
+        jobs = self.start_jobs(HOLDERS)
         self.start_clients()
         self.lose_zone(self.darken, has_leader=False)
-        print(f"stopped jobs of {HOLDERS}: {jobs.stopped()}, and {control.stopped()} of the control")
         self.assertEqual((harm_to(self.crowds), jobs.stopped()), ({}, 0))
-        self.assertGreater(control.stopped(), 0)
 
     def test_a_dark_zone_with_the_leader_costs_no_lock_call_or_event(self):
         self.start(5)
@@ -93,20 +88,17 @@ class LostZone(unittest.TestCase):
 
     def test_a_random_balancer_that_keeps_a_dark_node_seldom_stops_a_job(self):
         """A job stops if eight choices in a row hit the dark node, which happens to one in 6,000."""
-        old_tool = f"{released.build(ONE_DIAL_AT_A_TIME)}/bin/fencelock"
         self.start(3)
         choices = ", ".join(f"{i - 1} : {host}" for i, host in self.bed.hosts.items())
         run(*self.through, "nft", "-f", "-", input=f"""table ip balancer {{ chain out {{
             type nat hook output priority -100
             ip daddr {BALANCER} dnat to numgen random mod 3 map {{ {choices} }}; }}; }}\n""")
         self.environment["FENCELOCK_ENDPOINTS"] = f"{BALANCER}:3362"
-        control = self.start_jobs(100, tool=old_tool)
         self.start_clients(holders=200)
         self.lose_zone(self.darken, has_leader=False)
         harms = harm_to(self.crowds)
-        print(f"harm to 400 holders: {harms}; stopped jobs of the control: {control.stopped()} of 100")
+        print(f"harm to 400 holders: {harms}")
         self.assertLessEqual(sum(sum(harm.values()) for harm in harms.values()), 3)
-        self.assertGreater(control.stopped(), 0)
 
 
 if __name__ == "__main__":

@@ -183,7 +183,7 @@ class Chart(unittest.TestCase):
         return next(documents(self.render(values, "network.yaml", **more)))["spec"]["ingress"]
 
     def test_the_policy_of_the_last_release_admits_all_pods(self):
-        chart = f"{released.source(released.commits(since='4a3fb76')[-1])}/packaging/kubernetes/fencelock"
+        chart = f"{released.source(released.last())}/packaging/kubernetes/fencelock"
         for rule in self.ingress(VALUES["platform"], chart=chart):
             for pod in self.pods({}).values():
                 self.assertTrue(selects(rule["from"][-1]["podSelector"], pod["metadata"]["labels"]))
@@ -489,16 +489,15 @@ class Chart(unittest.TestCase):
         right, wrong = ["", "0 */6 * * *", "@daily", "@every 90m"], ["0 */6 * *", "0 0 */6 * * *", "daily"]
         self.assertEqual([each for each in right + wrong if check({"backup": {"schedule": each}})], right)
 
-    def test_the_values_of_each_release_work_without_the_new_defaults(self):
+    def test_the_values_of_the_last_release_work_without_the_new_defaults(self):
         """As with `helm upgrade --reuse-values`, which also keeps the release's own request for memory and options."""
         chart = shutil.copytree(CHART, self.directory / "reused")
-        for commit in released.commits(since="4a3fb76"):
-            shutil.copy(f"{released.source(commit)}/packaging/kubernetes/fencelock/values.yaml", chart)
-            old = yaml.safe_load((chart / "values.yaml").read_text())
-            for name in "defaults", "everything":
-                config = old["config"] | VALUES[name].get("config", {})
-                values = VALUES[name] | {"resources": old["resources"], "config": config}
-                self.assertEqual(self.render(values, chart=chart), self.render(values))
+        shutil.copy(f"{released.source(released.last())}/packaging/kubernetes/fencelock/values.yaml", chart)
+        old = yaml.safe_load((chart / "values.yaml").read_text())
+        for name in "defaults", "everything":
+            config = old["config"] | VALUES[name].get("config", {})
+            values = VALUES[name] | {"resources": old["resources"], "config": config}
+            self.assertEqual(self.render(values, chart=chart), self.render(values))
 
     def test_only_the_peers_depend_on_the_number_of_nodes(self):
         three, five = (next(documents(re.sub(r" *- --peer=.*\n", "", self.render(

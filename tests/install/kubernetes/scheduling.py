@@ -91,7 +91,7 @@ class Zones(Scheduled):
 
     def test_the_last_chart_keeps_its_volumes(self):
         self.add_machines("x1", "x2", "x3")
-        for machine in "x1", "x2", "x3":  # that chart has no tolerations, and counts only machines without taints
+        for machine in "x1", "x2", "x3":  # without tolerations, the chart counts only machines without taints
             self.kubelet.change(f"{machine}.{self.kubelet.namespace}", taints=None)
         values, self.values = self.values, {"nodes": 3, "storage": self.values["storage"]}
         self.upgrade(chart=f"{released.source(RELEASES[-1])}/{CHART}", image=image_of(RELEASES[-1]))

@@ -2,7 +2,6 @@ import os
 import platform
 
 from fence.stores import texts
-from releases import released
 
 from . import ALL, LITE, MY, PG
 
@@ -18,20 +17,17 @@ def pay(*_):
                 debit(connection)
         notify()
 """
-# The page's retry loop, and then the recipes of 0.4.0, which must keep working. tests/frameworks plays today's recipes.
-EXAMPLES = [PAY + texts.examples("Repeat after a pause", "python", "clients/python/README.md")[0]] + [
-    code for page in ("clients/python/README.md", "docs/reference/python.md")
-    for heading in ("Protect your writes", "In your own transaction")
-    for code in texts.examples(heading, "python", f"{released.source('c447fb11')}/{page}")][1:]
+# The page's retry loop. tests/frameworks plays the other recipes.
+EXAMPLES = [PAY + texts.examples("Repeat after a pause", "python", "clients/python/README.md")[0]]
 
 DRIVERS = [
     ("psycopg2", PG, True, []), ("psycopg2-autocommit", PG, True, []),
     ("psycopg", PG, True, []), ("psycopg-autocommit", PG, True, []), ("psycopg-async", PG, True, []),
     ("pymysql", MY, True, []), ("pymysql-autocommit", MY, True, []),
     ("sqlite3", LITE, True, []), ("sqlite3-autocommit", LITE, True, []),
-    ("django", ALL, False, [2]),
-    ("sqlalchemy-session", ALL, False, [1]), ("sqlalchemy-engine", ALL, False, []),
-    ("sqlalchemy-async", PG, False, [4]),
+    ("django", ALL, False, []),
+    ("sqlalchemy-session", ALL, False, []), ("sqlalchemy-engine", ALL, False, []),
+    ("sqlalchemy-async", PG, False, []),
 ]
 if not os.environ.get("PYTHON_RELEASE", platform.python_version()).startswith("3.11"):
     DRIVERS += [("sqlite3-true", LITE, False, []), ("sqlite3-false", LITE, False, [])]  # Connection.autocommit
@@ -39,6 +35,6 @@ RETRYING = ["psycopg2", "pymysql", "sqlite3"]
 PLAIN = [("psycopg2-autocommit", PG), ("pymysql-autocommit", MY), ("sqlite3-autocommit", LITE)]
 CLAIMING = [
     ("psycopg2-autocommit", PG, []), ("pymysql-autocommit", MY, []), ("sqlite3-autocommit", LITE, []),
-    ("pymysql-prepared", MY, []), ("django", ALL, [6]), ("sqlalchemy-session", ALL, [3]),
-    ("sqlalchemy-async", PG, [5]), ("psycopg-autocommit", PG, []),
+    ("pymysql-prepared", MY, []), ("django", ALL, []), ("sqlalchemy-session", ALL, []),
+    ("sqlalchemy-async", PG, []), ("psycopg-autocommit", PG, []),
 ]
