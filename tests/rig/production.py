@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from .bed import Bed
 from .certs import Certs
 from .files import replace_file
+from .paths import DAEMON
 from .processes import environment, tool
 
 if TYPE_CHECKING:
@@ -61,20 +62,22 @@ class Production(contextlib.ExitStack):
         replace_file(f"{self.dir}/rules", "serial 1", "tester all *",
                      *(f"{team} acquire,read,watch {prefix}" for team, prefix in teams.items()))
 
-    def start(self, nodes: int = 3, **limits: str) -> Bed:
+    def start(self, nodes: int = 3, program: str = DAEMON, **limits: str) -> Bed:
         """A running cluster. `limits` replace those of LIMITS."""
         options = [f"--{name.replace('_', '-')}={value}" for name, value in (LIMITS | limits).items()]
         options += [f"--prefix-holds={prefix}={PREFIX_HOLDS}" for prefix in self.teams.values()]
         options += [f"--{name}={self.dir}/{name}" for name in ("credentials", "rules")]
-        return self.enter_context(Bed(nodes=nodes, certs=self.certs, options=options))
+        bed = Bed(nodes=nodes, certs=self.certs, options=options)
+        bed.programs = dict.fromkeys(bed.nodes, program)
+        return self.enter_context(bed)
 
     def environment(self, bed: Bed, team: str) -> dict[str, str]:
         """For a team's libraries and commands."""
         return environment(ENDPOINTS=bed.endpoints(), CA=self.certs.ca, CREDENTIAL_FILE=f"{self.dir}/{team}.secret")
 
-    def stub(self, bed: Bed, team: str) -> Stub:
-        """A team's calls to the gateway of node 1."""
+    def stub(self, bed: Bed, team: str, node: int = 1) -> Stub:
+        """A team's calls to the gateway of one node."""
         from .calls import Stub  # only now: not every user of the rig has grpcio
-        stub = Stub(bed.endpoints([1]), self.secrets[team], self.certs.credentials())
+        stub = Stub(bed.endpoints([node]), self.secrets[team], self.certs.credentials())
         self.callback(stub.close)
         return stub
