@@ -10,7 +10,7 @@ import subprocess
 import time
 import unittest
 
-from rig import PATIENCE, ROOT, Bed, DiskBed, Prometheus, Redis, can_have_disks, free_address, wait_for
+from rig import PATIENCE, ROOT, Bed, DiskBed, Prometheus, Redis, can_have_disks, check_daemons, free_address, wait_for
 
 with open(os.path.join(ROOT, "packaging", "monitoring", "dashboard.json")) as grafana:
     PANELS = {panel["title"]: panel for panel in json.load(grafana)["panels"]}
@@ -22,6 +22,7 @@ def eventually(check):
     """Returns when the assertions of `check` hold."""
     end = time.monotonic() + PATIENCE
     while True:
+        check_daemons()
         try:
             check()
             return time.monotonic()

@@ -22,7 +22,7 @@ from .redis_deployments import Monitored, RedisCluster
 from .sites import Site
 from .terminals import shown_on_terminal, start_on_terminal
 from .user_settings import remove_user_settings
-from .waiting import PATIENCE, at_once, now, wait_for, within
+from .waiting import PATIENCE, at_once, check_daemons, now, wait_for, within
 from .web import ask_http, call_http, metrics
 
 remove_user_settings()

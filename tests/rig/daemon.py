@@ -1,11 +1,15 @@
 """One `fencelockd`, as a node or as a gateway."""
 import contextlib
 import os
+import signal
 import subprocess
 import time
 
 from .paths import DAEMON
 from .processes import Server, stat_of
+from .waiting import needed_daemons
+
+SURVIVED_SIGNALS = {signal.SIGHUP, signal.SIGSTOP, signal.SIGCONT}
 
 
 class Daemon(Server):
@@ -34,4 +38,18 @@ class Daemon(Server):
             raise AssertionError(f"fencelockd does not start, exit code {self.wait(30)}: {self.log()[-500:]}")
         told = dict(word.split("=", 1) for word in line.split() if "=" in word)
         self.grpc, self.http = told["grpc"], told.get("http")
+        needed_daemons.add(self)
         return self
+
+    def expect_end(self):
+        """From now on, the test's waits continue if it ends. Stopping it, killing it and wait() imply this."""
+        needed_daemons.discard(self)
+
+    def send_signal(self, number):
+        if number not in SURVIVED_SIGNALS:
+            self.expect_end()
+        super().send_signal(number)
+
+    def wait(self, timeout=None):
+        self.expect_end()
+        return super().wait(timeout)

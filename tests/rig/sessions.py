@@ -7,7 +7,7 @@ import time
 
 import grpc
 
-from .waiting import now, wait_for
+from .waiting import check_daemons, now, wait_for
 
 RHO = 0.01  # clocks may run so much faster or slower
 
@@ -87,6 +87,7 @@ class Session:
         """The call's result from the first endpoint that has one; UNAVAILABLE moves on."""
         end = time.monotonic() + patience
         while True:
+            check_daemons()
             try:
                 return call(self.stub())
             except grpc.RpcError as error:

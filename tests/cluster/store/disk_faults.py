@@ -72,6 +72,7 @@ class DiskFaults(unittest.TestCase):
     def fail_once(self, bed, session, victim, call):
         """True: the node has ended. False: the failure has hit a snapshot, which the node only reports."""
         node, log_start = bed.nodes[victim].process, len(bed.log(victim))
+        node.expect_end()
         bed.disks[victim].ask(f"fail {call}")
         for _ in range(1000):  # a follower may write 64 entries at once
             if node.poll() is not None:
