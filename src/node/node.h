@@ -138,7 +138,8 @@ void fl_node_link_up(struct fl_node *node, uint64_t now_ms, uint64_t link);
 void fl_node_link_down(struct fl_node *node, uint64_t now_ms, uint64_t link);
 
 /* One message of a link, without the frame's type byte. FL_E_MALFORMED: the driver closes the link.
- * A call of a later release is refused, and the link stays open. */
+ * FL_E_VERSION: the link's gateway is too old, so the message was ignored. A call of a later
+ * release is refused. In both cases, the link stays open. */
 int fl_node_request(struct fl_node *node, uint64_t now_ms, uint64_t link, const void *data,
                     size_t len);
 
