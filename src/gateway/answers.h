@@ -15,7 +15,7 @@ struct fl_acquire_call {
     uint64_t request_id;
     uint64_t wall_ms;      /* the present wall-clock time */
     uint32_t waited_ms;    /* of a lease: before it was sent to this leader */
-    bool wants_fast_token; /* gateway/aliases.h */
+    bool wants_fast_token; /* gateway/fast_tokens.h */
 };
 
 /* The most frequent answers are appended to `out` as bytes: protobuf-c needs several times as long,

@@ -41,7 +41,6 @@ descriptors = custom_target('descriptors',
     command: [files('embed'), '@INPUT@'],
     capture: true)
 gateway_served = files(
-    'aliases.c',
     'audit.c',
     'caller.c',
     'calls.c',
@@ -51,6 +50,7 @@ gateway_served = files(
     'fast_orders.c',
     'fast_queries.c',
     'fast_servers.c',
+    'fast_tokens.c',
     'gateway.c',
     'give_up.c',
     'identity.c',

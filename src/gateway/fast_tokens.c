@@ -1,4 +1,4 @@
-#include "gateway/aliases.h"
+#include "gateway/fast_tokens.h"
 
 #include "gateway/internal.h"
 
@@ -14,11 +14,9 @@ static Fencelock__V1__Tier requested_tier(const ProtobufCMessage *request)
     return IS(request, list_request) ? AS(request, ListRequest)->tier : FENCELOCK__V1__TIER__STRICT;
 }
 
-struct fl_aliases fl_aliases_read(const struct fl_gateway *gateway, const ProtobufCMessage *request)
+bool fl_fast_tokens_are_wanted(const struct fl_gateway *gateway, const ProtobufCMessage *request)
 {
-    return (struct fl_aliases){.wants_fast_token =
-                                   gateway->fast == NULL &&
-                                   requested_tier(request) == FENCELOCK__V1__TIER__FAST};
+    return gateway->fast == NULL && requested_tier(request) == FENCELOCK__V1__TIER__FAST;
 }
 
 #define COPY_TOKEN(message, CASE)                                                                  \
@@ -29,7 +27,7 @@ struct fl_aliases fl_aliases_read(const struct fl_gateway *gateway, const Protob
         }                                                                                          \
     } while (0)
 
-static void add_fast_tokens(ProtobufCMessage *response)
+void fl_fast_tokens_add(ProtobufCMessage *response)
 {
     if (IS(response, describe_response)) {
         for (size_t i = 0; i < AS(response, DescribeResponse)->n_holders; i++)
@@ -48,10 +46,4 @@ static void add_fast_tokens(ProtobufCMessage *response)
         COPY_TOKEN((Fencelock__V1__OpenSessionResponse__Contended *)response,
                    OPEN_SESSION_RESPONSE__CONTENDED);
     }
-}
-
-void fl_aliases_add(struct fl_aliases aliases, ProtobufCMessage *response)
-{
-    if (aliases.wants_fast_token)
-        add_fast_tokens(response);
 }
