@@ -22,7 +22,7 @@ struct fl_conf_entry {
     char *key;
     /* The value, without its comment and without any quotes that enclose all of it. */
     char *value;
-    /* The value as release 0.1.0 read it, which includes any quotes and any # comment. */
+    /* The value as it was typed, including any quotes and any # comment. */
     char *literal;
     bool is_quoted;
     /* Points into `literal` at a comment such as "#x", or is NULL. With no blank after the #,

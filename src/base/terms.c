@@ -224,11 +224,6 @@ const char *fl_terms_beyond_basic(const struct fl_terms *terms)
         return "newest_only";
     if (terms->min_hold_ms > FL_TERMS_BASIC_MIN_HOLD_MS_MAX)
         return "min_hold_ms";
-    return fl_terms_beyond_level_2(terms);
-}
-
-const char *fl_terms_beyond_level_2(const struct fl_terms *terms)
-{
     if (fl_terms_take_several(terms))
         return "take";
     if (terms->resume)
@@ -262,8 +257,7 @@ static uint32_t bits_of(const struct fl_terms *terms)
 }
 
 /* Encodes or decodes the number of permits for the first name. The TAKE bit, and so this field, is
- * present even if only another name of the set takes several permits. That makes a node at format
- * level 2 refuse the whole request. */
+ * present even if only another name of the set takes several permits. */
 static void code_take(struct fl_codec *codec, uint32_t *take)
 {
     uint32_t more = *take > 1 ? *take - 1 : 0;

@@ -14,14 +14,14 @@
 #define FL_TERMS_LEASE_MS_MIN 1000u
 #define FL_TERMS_LEASE_MS_MAX 2592000000u /* 30 days, which also limits a minimum hold */
 #define FL_TERMS_WAIT_MS_MAX  FL_TERMS_LEASE_MS_MAX
-/* The longest wait at format level 2 and in the fast tier, which is one day. */
+/* The longest wait in the fast tier, which is one day. core/ also applies it to old entries. */
 #define FL_TERMS_BASIC_WAIT_MS_MAX 86400000u
 /* The maximum number of ranges of slots in one grant, so that the grant fits into a message and
  * into a snapshot record. A request waits while the free slots are more scattered than that. A set
  * of locks may take at most this many permits, because it reserves them before it knows its
  * slots. */
 #define FL_TERMS_RANGES_MAX 4000u
-/* The longest minimum hold that format level 1 supports. */
+/* The longest minimum hold that the basic encoding of an acquire can express. */
 #define FL_TERMS_BASIC_MIN_HOLD_MS_MAX 600000u
 
 /* One of the lock names that a request asks for, with its mode. */
@@ -83,14 +83,11 @@ const char *fl_terms_fault(struct fl_part first, uint32_t wait_ms, const struct 
  * and that name to `out`, and returns `out`. Otherwise it returns `why` unchanged. */
 const char *fl_terms_explain(struct fl_str first, const struct fl_terms *terms, const char *why,
                              char out[FL_TERMS_WHY_BYTES]);
-/* Whether any name asks for several permits, which needs format level 3. */
+/* Whether any name asks for several permits. */
 bool fl_terms_take_several(const struct fl_terms *terms);
-/* Returns the name of the first field that format level 1 cannot express, or NULL if there is
- * none. */
+/* Returns the name of the first field that the basic encoding of an acquire cannot express, or NULL
+ * if there is none. That encoding has only a short minimum hold. */
 const char *fl_terms_beyond_basic(const struct fl_terms *terms);
-/* Returns the name of the first field that format level 2 cannot express, or NULL if there is
- * none. */
-const char *fl_terms_beyond_level_2(const struct fl_terms *terms);
 
 /* Encodes or decodes the terms. The encoding is a varint with one bit for each option that is set,
  * followed by the values of those options. */

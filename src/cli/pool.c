@@ -24,8 +24,7 @@ struct limit_range {
     uint32_t smallest, largest;
 };
 
-/* Extends the range to include `limit`. A limit of 0 is ignored, because releases before 0.4.0
- * report 0 for every holder and waiter. */
+/* Extends the range to include `limit`. A limit of 0 means none, and is ignored. */
 static void add_limit(struct limit_range *range, uint32_t limit)
 {
     if (limit != 0 && limit < range->smallest)

@@ -213,16 +213,11 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
     return "type";
 }
 
-const char *fl_command_beyond_level_1(const struct fl_command *c)
+static bool needs_level_3(const struct fl_command *c)
 {
-    return c->type >= FL_CMD_EXTEND_LEASE ? "lease_id" : fl_terms_beyond_basic(&c->terms);
-}
-
-const char *fl_command_beyond_level_2(const struct fl_command *c)
-{
-    if (c->type == FL_CMD_WITHDRAW_LEASE)
-        return "if_abandoned";
-    return c->wait_ms > FL_TERMS_BASIC_WAIT_MS_MAX ? "wait_ms" : fl_terms_beyond_level_2(&c->terms);
+    return c->type == FL_CMD_WITHDRAW_LEASE || c->wait_ms > FL_TERMS_BASIC_WAIT_MS_MAX ||
+           fl_terms_take_several(&c->terms) || c->terms.resume || c->terms.replaces_fast ||
+           c->terms.wait_for_self;
 }
 
 /* --- Bytes --- */
@@ -430,7 +425,7 @@ static int read_commands(struct fl_reader *r, struct fl_batch *batch)
         c->type = decoded_type(type);
         code_command(&codec, c, type);
         if (fl_reader_failed(r) || fl_command_fault(c, &why) != NULL || encoded_type(c) != type ||
-            (batch->level < 3 && fl_command_beyond_level_2(c) != NULL))
+            (batch->level < 3 && needs_level_3(c)))
             return FL_E_MALFORMED;
         batch->n++;
     }

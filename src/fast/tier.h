@@ -19,7 +19,7 @@
  *   C42  Each waiter keeps a place in the lock's queue on the server (lua/queue.lua), which
  *        calls it when it is its turn. The oldest waiter of a process also tries again when the
  *        holder's lease can have expired, and at least once per second. The first in the queue
- *        also listens to all releases, since holders of 0.2.0 call nobody.
+ *        also listens to all releases, in case no call reaches it.
  *   C44  If our key is gone, or belongs to another client, during our lease, the hold is reported
  *        as lost, and counted. */
 #ifndef FL_FAST_TIER_H

@@ -39,9 +39,8 @@ static bool has_unchecked_server(const struct fl_fast *fast)
     return false;
 }
 
-/* Returns whether the Redis setting needs the `layout` field of GetFastTier, which clients of 0.1.0
- * do not know. Given only the plain list of servers, they would lock the wrong keys, or be
- * refused. */
+/* Returns whether the Redis setting needs the `layout` field of GetFastTier. Given only the
+ * plain list of servers, a client would lock the wrong keys, or be refused. */
 static bool needs_layout(const struct fl_fast *fast)
 {
     const struct fl_fast_config *config = fl_fast_config_of(fast);

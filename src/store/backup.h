@@ -25,7 +25,7 @@ struct fl_backup_head {
     uint64_t sessions, names, holds;
     uint64_t size; /* bytes of state */
     /* The cluster's ID. With it, the file has version 2, and its first chunk lists the members.
-     * 0: version 1, which release 4a3fb76 reads. */
+     * 0: the file has version 1. */
     uint64_t instance;
 };
 

@@ -1,6 +1,6 @@
 /* Sends the placement driver's requests to the clusters, using libfencelock. A request names the
- * cluster that it is meant for. Servers of release 0.1.0 ignore that, so requests also go only to
- * endpoints that have already answered with the cluster's ID. */
+ * cluster that it is meant for. It goes only to endpoints that have already answered with the
+ * cluster's ID. */
 #ifndef FL_CLI_PLACEMENT_PLACEMENT_LINKS_H
 #define FL_CLI_PLACEMENT_PLACEMENT_LINKS_H
 

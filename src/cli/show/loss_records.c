@@ -105,8 +105,6 @@ static int read_all_pages(struct fl_client *client, const struct cli_loss_query 
                            previous != NULL ? previous->next_page : NULL, PAGE_SIZE, &page, error);
 
         fl_loss_listing_free(previous);
-        if (r == FL_E_UNSUPPORTED)
-            strcpy(error->message, "--lost needs servers of release 0.10.0 or later");
         if (r < 0)
             return r;
         add_page(record, page, query->max);

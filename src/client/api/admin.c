@@ -86,8 +86,7 @@ static bool reports_own_lag(const Fencelock__V1__StatusResponse__Node *node)
     return false;
 }
 
-/* A leader of release 0.3.0 does not report the disks of its members. Their lag is reported
- * since 0.5.0, and their memory since 0.6.0. */
+/* A member's own report can be newer than what the other nodes know about it. */
 static void add_own_report(struct fl_cluster_status *status,
                            const Fencelock__V1__StatusResponse__Node *from)
 {

@@ -25,7 +25,7 @@ void fl_wire_block(struct fl_holder *to, const Fencelock__V1__Block *from);
 
 /* Sets `slot` and `slots` of a member from fl_hold_set_members(). */
 void fl_wire_held_slots(struct fl_set_member *to, const Fencelock__V1__HeldLock *from);
-/* Releases before 0.3.0 send no `take`. */
+/* For a counted lock, a `take` of 0 means one permit. */
 static inline uint32_t fl_wire_take(Fencelock__V1__Mode mode, uint32_t take)
 {
     return take != 0 ? take : mode == FENCELOCK__V1__MODE__COUNTED;

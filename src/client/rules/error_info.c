@@ -93,7 +93,7 @@ void fl_error_set_held(struct fl_error_info *error, const char *name, int code,
         fl_error_set(error, code, reason, "%s is blocked for another %s by the %s of %s", name,
                      fl_duration_format((holder->lease_left_ms + 999) / 1000 * 1000, time),
                      holder->kind == FL_HOLD_MIN_HOLD ? "minimum hold" : "lock delay", client);
-    else if (token == 0) /* release 0.1.0 does not say which */
+    else if (token == 0) /* the refusal names no holder */
         fl_error_set(error, code, reason,
                      "%s is not free: the minimum hold or lock delay of its last holder has not "
                      "ended, or other clients are waiting",

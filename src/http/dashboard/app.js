@@ -221,7 +221,6 @@ function addSample(monitor) {
 
 async function loadHealth() {
   const status = await get("AdminService/Status", { all_nodes: true }), monitor = await get("Monitor");
-  if (!status.verdict) throw new Error("this node now runs an earlier release: reload the page");
   addSample({ ...monitor, leader: status.nodes.find((node) => node.node_id === status.verdict.leader_id) });
   return { status, monitor };
 }

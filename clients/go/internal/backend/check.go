@@ -24,8 +24,8 @@ func (r *Request) Check() error {
 		return invalid("mode", "must be EXCLUSIVE with tier FAST")
 	case isFast && r.MinHold != 0:
 		return invalid("min_hold_ms", "is only valid for tier STRICT")
-	case isFast && r.NewOption() != "":
-		return invalid(r.NewOption(), "is only valid for tier STRICT")
+	case isFast && r.StrictOption() != "":
+		return invalid(r.StrictOption(), "is only valid for tier STRICT")
 	case r.MinHold > leaseMax:
 		return invalid("min_hold_ms", "must be at most 2592000000 ms (30 days)")
 	case len(r.Value) > 1024:

@@ -229,7 +229,7 @@ func (k *cluster) learn(answer *wire.Placement) error {
 	}
 	k.mutex.Lock()
 	defer k.mutex.Unlock()
-	if k.id == "" { // Release 0.1.0 does not send its cluster ID in a header, so take it from the answer.
+	if k.id == "" { // No header has named the cluster yet.
 		k.id = answer.ClusterID
 	}
 	if !k.isClosed && k.isNextTable(table, answer.ClusterID) {

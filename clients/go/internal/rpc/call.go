@@ -73,7 +73,7 @@ func Stream[T any](ctx context.Context, l *Link, method string, request any, rec
 		l.channel.cluster.Failed()
 	}
 	// Discard a grant that arrives after ctx has ended. net/http can reset a call and still deliver its response, and
-	// gateways up to release 0.7.0 withdraw the grant when they see the reset.
+	// the caller has given up by then.
 	if err == nil && method == "Acquire" && ctx.Err() != nil {
 		return l.broken(ctx.Err())
 	}

@@ -21,10 +21,10 @@ type AcquireRequest struct {
 	Resume     bool          `pb:"16"`
 }
 
-// NewOption returns the name of an option of the request that release 0.1.0 does not support, or "" if there is none.
-func (r *AcquireRequest) NewOption() string {
+// StrictOption returns the name of an option of the request that only the strict tier supports, or "" if there is none.
+func (r *AcquireRequest) StrictOption() string {
 	switch {
-	case r.TakesSeveral():
+	case r.takesSeveral():
 		return "take"
 	case r.Lease != 0:
 		return "lease_ms"
@@ -42,8 +42,8 @@ func (r *AcquireRequest) NewOption() string {
 	return ""
 }
 
-// TakesSeveral reports whether the request asks for several permits of any name, which servers of release 0.2.0 refuse.
-func (r *AcquireRequest) TakesSeveral() bool {
+// takesSeveral reports whether the request asks for several permits of any name.
+func (r *AcquireRequest) takesSeveral() bool {
 	for _, part := range r.Locks {
 		if part.Take > 1 {
 			return true
@@ -55,11 +55,11 @@ func (r *AcquireRequest) TakesSeveral() bool {
 // IsLease reports whether the request creates a lease or looks up an existing one.
 func (r *AcquireRequest) IsLease() bool { return r.Lease != 0 || r.LeaseID != "" }
 
-// Message returns the form of the request that is sent, with the given wait. If the request uses a new option, the
-// message has Locks but no Name. An old gateway that would ignore the option therefore rejects the request.
+// Message returns the form of the request that is sent, with the given wait. If the request has a StrictOption,
+// the message has Locks but no Name, because only Locks can express a set or several permits.
 func (r *AcquireRequest) Message(wait time.Duration) *AcquireRequest {
 	message := *r
-	if message.Wait = wait; r.NewOption() == "" {
+	if message.Wait = wait; r.StrictOption() == "" {
 		message.Locks = nil
 	} else {
 		message.Name, message.Mode, message.Limit = "", 0, 0
@@ -74,7 +74,7 @@ type Part struct {
 	Limit uint32      `pb:"3"`
 	Slot  *uint32     `pb:"4"`
 	Take  uint32      `pb:"5"` // the number of permits to take, where 0 means one
-	Slots []SlotRange `pb:"6"` // servers before release 0.3.0 send only Slot
+	Slots []SlotRange `pb:"6"`
 }
 
 // SlotRange is a range of permit numbers, including both First and Last.
