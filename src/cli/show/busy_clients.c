@@ -32,9 +32,7 @@ static bool lacks_right(const struct fl_error_info *error)
 
 static const char *why_missing(const struct fl_error_info *error)
 {
-    if (lacks_right(error))
-        return "this list needs the right admin";
-    return error->code == FL_E_UNSUPPORTED ? "the server runs an older release" : error->message;
+    return lacks_right(error) ? "this list needs the right admin" : error->message;
 }
 
 static void set_missing(json_t *document, const char *why)
@@ -53,8 +51,6 @@ void cli_add_busy_clients(struct fl_client *client, struct fl_error_info *error,
     for (size_t i = 0; i < listing->n_items; i++)
         json_array_append_new(json_object_get(document, "clients"),
                               client_json(&listing->items[i], listing->counted_for_ms));
-    if (listing->is_partial)
-        set_missing(document, "a gateway runs an older release, which does not count them");
     fl_busy_client_listing_free(listing);
 }
 

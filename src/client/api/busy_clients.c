@@ -19,7 +19,6 @@ static void *busy_clients_from(void *message)
     listing->items = (struct fl_busy_client *)(listing + 1);
     listing->n_items = response->n_clients;
     listing->counted_for_ms = response->counted_for_ms;
-    listing->is_partial = response->is_partial;
     refused = (struct fl_refusal_count *)(listing->items + listing->n_items);
     for (size_t i = 0; i < response->n_clients; i++) {
         const Fencelock__V1__ListBusyClientsResponse__Client *row = response->clients[i];
