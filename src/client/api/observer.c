@@ -5,9 +5,7 @@
 #include <fencelock/election.h>
 
 struct observer {
-    /* Exactly one of these four callbacks is set. */
-    bool (*on_name)(void *ctx, const char *leader, uint64_t token);
-    void (*on_name_async)(void *ctx, const char *leader, uint64_t token);
+    /* Exactly one of these two callbacks is set. */
     bool (*on_leader)(void *ctx, const struct fl_leader *leader);
     void (*on_leader_async)(void *ctx, const struct fl_leader *leader);
     void *ctx;
@@ -20,7 +18,6 @@ struct observer {
  * if the application wants to stop observing. */
 static bool report_leader(struct observer *o, const struct fl_leader *leader)
 {
-    const char *name = leader != NULL ? leader->client : NULL;
     uint64_t token = leader != NULL ? leader->token : 0;
 
     o->is_current = true;
@@ -30,12 +27,7 @@ static bool report_leader(struct observer *o, const struct fl_leader *leader)
     o->token = token;
     if (o->on_leader != NULL)
         return o->on_leader(o->ctx, leader);
-    if (o->on_name != NULL)
-        return o->on_name(o->ctx, name, token);
-    if (o->on_leader_async != NULL)
-        o->on_leader_async(o->ctx, leader);
-    else
-        o->on_name_async(o->ctx, name, token);
+    o->on_leader_async(o->ctx, leader);
     return true;
 }
 
@@ -59,17 +51,6 @@ static bool on_event(void *ctx, const struct fl_watch_event *event)
     }
 }
 
-int fl_election_observe(struct fl_client *client, const char *name,
-                        bool (*on_leader)(void *ctx, const char *leader, uint64_t token), void *ctx,
-                        struct fl_error_info *error)
-{
-    struct observer observer = {.on_name = on_leader, .ctx = ctx};
-
-    if (on_leader == NULL)
-        return fl_error_set_null(error, "on_leader");
-    return fl_watch__run(client, name, false, true, on_event, &observer, error);
-}
-
 int fl_observe_leader(struct fl_client *client, const char *name,
                       bool (*on_leader)(void *ctx, const struct fl_leader *leader), void *ctx,
                       struct fl_error_info *error)
@@ -86,27 +67,14 @@ static void on_async_event(void *ctx, const struct fl_watch_event *event)
     (void)on_event(ctx, event);
 }
 
-static int start_observer(struct fl_client *client, const char *name, struct observer observer,
-                          fl_done_callback done, struct fl_error_info *error)
-{
-    if (done != NULL && observer.on_name_async == NULL && observer.on_leader_async == NULL)
-        return fl_error_set_null(error, "on_leader");
-    return fl_watch__start(client, name, false, on_async_event, &observer, sizeof observer, done,
-                           observer.ctx, error);
-}
-
-int fl_election_observe_async(struct fl_client *client, const char *name,
-                              void (*on_leader)(void *ctx, const char *leader, uint64_t token),
-                              fl_done_callback done, void *ctx, struct fl_error_info *error)
-{
-    return start_observer(client, name, (struct observer){.on_name_async = on_leader, .ctx = ctx},
-                          done, error);
-}
-
 int fl_observe_leader_async(struct fl_client *client, const char *name,
                             void (*on_leader)(void *ctx, const struct fl_leader *leader),
                             fl_done_callback done, void *ctx, struct fl_error_info *error)
 {
-    return start_observer(client, name, (struct observer){.on_leader_async = on_leader, .ctx = ctx},
-                          done, error);
+    struct observer observer = {.on_leader_async = on_leader, .ctx = ctx};
+
+    if (done != NULL && on_leader == NULL)
+        return fl_error_set_null(error, "on_leader");
+    return fl_watch__start(client, name, false, on_async_event, &observer, sizeof observer, done,
+                           ctx, error);
 }

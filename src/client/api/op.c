@@ -235,11 +235,6 @@ static void run_cancel(struct fl_client *client, const void *const *ctx, bool on
     (void)fl_op__run(client, &selection.op, NULL);
 }
 
-void fl_acquire_cancel(struct fl_client *client, const void *ctx)
-{
-    run_cancel(client, &ctx, true);
-}
-
 void fl_cancel(struct fl_client *client, const void *ctx)
 {
     run_cancel(client, &ctx, false);

@@ -145,10 +145,10 @@ static void on_elected(void *ctx, struct fl_election *election, uint64_t token)
     sem_post(&event);
 }
 
-static bool until_leader(void *ctx, const char *leader, uint64_t token)
+static bool until_leader(void *ctx, const struct fl_leader *leader)
 {
-    (void)ctx, (void)leader;
-    return token == 0;
+    (void)ctx;
+    return leader == NULL;
 }
 
 static void elections(void)
@@ -158,7 +158,7 @@ static void elections(void)
 
     EXPECT(0, fl_election_new(client, "E", &options, &election, NULL));
     sem_wait(&event);
-    EXPECT(0, fl_election_observe(client, "E", until_leader, NULL, NULL));
+    EXPECT(0, fl_observe_leader(client, "E", until_leader, NULL, NULL));
     EXPECT(0, fl_force_release(client, "E", fl_election_token(election), "us", "test", NULL));
     sem_wait(&event);
     fl_election_free(election);

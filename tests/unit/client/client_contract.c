@@ -294,7 +294,7 @@ TEST(an_argument_that_is_null_is_named)
     ASSERT_NAMES("done", fl_history_async(client, NULL, 0, 0, NULL, NULL, &error));
     ASSERT_NAMES("client", fl_describe_async(NULL, NULL, FL_STRICT, 0, note_done, NULL, &error));
     ASSERT_NAMES("on_event", fl_watch(client, "L", false, NULL, NULL, &error));
-    ASSERT_NAMES("on_leader", fl_election_observe(client, "L", NULL, NULL, &error));
+    ASSERT_NAMES("on_leader", fl_observe_leader(client, "L", NULL, NULL, &error));
     assert_int_equal(fl_idempotency_key(NULL, "a", key, sizeof key), FL_E_INVALID);
     assert_string_equal(fl_lost_cause_name((enum fl_lost_cause)99), "");
     fl_client_free(client);

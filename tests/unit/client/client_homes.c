@@ -142,7 +142,7 @@ TEST(a_wait_for_the_home_can_be_cancelled)
     for (int i = 0; i < 3; i++)
         request(client, "us/a", &answers[i]);
     wait_for(&fake.table_reads, 3);
-    fl_acquire_cancel(client, &answers[0]);
+    fl_cancel(client, &answers[0]);
     assert_int_equal(await_answer(&answers[0]), FL_E_CLOSED);
     fl_client_cancel_waits(client);
     assert_int_equal(await_answer(&answers[1]), FL_E_CLOSED);

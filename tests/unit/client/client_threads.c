@@ -625,7 +625,7 @@ TEST(one_of_two_waits_can_be_cancelled)
     assert_int_equal(fl_acquire(client, "L", NULL, &lock, NULL), 0);
     assert_int_equal(fl_acquire_async(client, "L", &patient, take_answer, &first, NULL), 0);
     assert_int_equal(fl_acquire_async(client, "L", &patient, take_answer, &second, NULL), 0);
-    fl_acquire_cancel(client, &first);
+    fl_cancel(client, &first);
     sem_wait(&first.told);
     assert_int_equal(first.code, FL_E_CLOSED);
     fl_lock_free(lock);
