@@ -14,6 +14,8 @@
 #include "base/process.h"
 #include "client/link/home.h"
 
+#include <fencelock/bindings.h>
+
 /* A function for another thread: the callback thread, or the loop thread. */
 struct fl_callback {
     struct fl_list link;

@@ -27,7 +27,8 @@ def macro_facts(macros):
 
 
 def facts(source, build, scratch):
-    includes = "".join(f"#include <fencelock/{path.name}>\n" for path in sorted(source.glob("include/fencelock/*.h")))
+    installed = sorted(path.name for path in source.glob("include/fencelock/*.h") if path.name != "bindings.h")
+    includes = "".join(f"#include <fencelock/{name}>\n" for name in installed)
     clang = ["clang-19", f"-I{source}/include", *check_output(["pkg-config", "--cflags", "libpq"], text=True).split(),
              "-xc", "-"]
     yield from (f"c header {name}" for name in re.findall("<(.*)>", includes))

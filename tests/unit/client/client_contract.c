@@ -13,6 +13,7 @@
 #include "lock_answer.h"
 
 #include <fencelock/admin.h>
+#include <fencelock/bindings.h>
 #include <fencelock/election.h>
 
 static struct fl_client *client;

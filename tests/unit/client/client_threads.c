@@ -17,6 +17,7 @@
 #include "lock_answer.h"
 
 #include <fencelock/admin.h>
+#include <fencelock/bindings.h>
 
 /* ---- What the linker puts in the place of malloc and of the clock (see meson.build) ---- */
 

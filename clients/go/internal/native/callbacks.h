@@ -4,6 +4,7 @@
 #define FENCELOCK_GO_CALLBACKS_H
 
 #include <fencelock/admin.h>
+#include <fencelock/bindings.h>
 
 void fencelockDone(void *key, int code, void *result, struct fl_error_info *error);
 void fencelockState(void *key, int state, struct fl_error_info *error);

@@ -1,0 +1,40 @@
+/* Calls that only the packages in clients/ need. This header is not installed, and is no part of
+ * the C API. The library exports the calls, because the packages load it at run time. */
+#ifndef FENCELOCK_BINDINGS_H
+#define FENCELOCK_BINDINGS_H
+
+#include <fencelock/fencelock.h>
+
+/* For a thread that waits for `done`, such as an interpreter's, which must handle signals
+ * meanwhile. These forms first wait up to 10 ms themselves, so that a quick answer needs no
+ * callback thread. They return FL_AT_ONCE for success, an error, or 0: only then does `done` run.
+ */
+#define FL_AT_ONCE 1
+FL_API int fl_acquire_eagerly(struct fl_client *client, const char *name,
+                              const struct fl_acquire_options *options, struct fl_lock **ret_lock,
+                              fl_acquired_callback done, void *ctx, struct fl_error_info *error);
+FL_API int fl_release_eagerly(struct fl_lock *lock, fl_released_callback done, void *ctx,
+                              struct fl_error_info *error);
+
+/* For a client that serves several event loops. These forms first offer the answer to the caller's
+ * loop: they write the pointer `ctx` to the non-blocking pipe `fd`. Read it, and pass it to
+ * fl_take_offer(). `done` runs only if you do not take the answer: after 100 ms, or sooner, for
+ * example if the pipe is full, a call is cancelled or the client closes. The pipe may then still
+ * contain `ctx`, so never reuse a value: pass a counter, not an address. Keep both ends of the pipe
+ * open until you have the answer. A release in the background returns FL_AT_ONCE, and has no
+ * further answer. */
+FL_API int fl_acquire_offered(struct fl_client *client, const char *name,
+                              const struct fl_acquire_options *options, int fd,
+                              fl_acquired_callback done, void *ctx, struct fl_error_info *error);
+FL_API int fl_release_offered(struct fl_lock *lock, int fd, fl_released_callback done, void *ctx,
+                              struct fl_error_info *error);
+/* Does not wait. Returns FL_AT_ONCE for success, the error of the call, or 0 if the answer has gone
+ * to `done`. Changes `*ret_lock` only for a grant. */
+FL_API int fl_take_offer(struct fl_client *client, const void *ctx, struct fl_lock **ret_lock,
+                         struct fl_error_info *error);
+
+/* fl_client_free() for a language runtime that has ended with all its work, such as a terminated
+ * worker thread. No further callback runs, and the memory of unfinished calls is not freed. */
+FL_API void fl_client_abandon(struct fl_client *client);
+
+#endif
