@@ -1,7 +1,6 @@
 /* Collects the options' values from the files, the environment and the command line. If an option
  * is set in several of these, only the last of them in that order counts. */
 #include <ctype.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -12,8 +11,6 @@
 #include "base/file.h"
 #include "base/value.h"
 #include "daemon/option_row.h"
-#include "net/handshake.h"
-#include "store/store_format.h"
 
 #define WHY_BYTES   FL_OPTIONS_WHY_BYTES
 #define PLACE_BYTES 256
@@ -27,9 +24,6 @@ struct given {
     /* The file that has the value; borrowed. This field and the following ones are used only for
      * values from files. */
     const char *path;
-    /* The value with its quotes and comment (see struct fl_conf_entry), or NULL if that is the same
-     * as the value. It is owned. */
-    char *literal;
     unsigned line, section;
 };
 
@@ -121,8 +115,6 @@ static int collect_entry(struct collector *c, const char *path, const struct fl_
     given = add_given(c, FILES, row, text_of(c, row, entry, place), place);
     given->value.is_quoted = entry->is_quoted;
     given->path = path;
-    given->literal =
-        strcmp(entry->literal, given->value.text) != 0 ? fl_xstrdup(entry->literal) : NULL;
     given->line = entry->line;
     given->section = entry->section;
     return FL_OK;
@@ -286,49 +278,6 @@ uint64_t fl_options_stamp_files(const struct fl_option_sources *sources)
     return stamp;
 }
 
-/* --- Names in data from release 0.1.0, which read quotes and # comments as part of a value --- */
-
-static bool belongs_to_cluster(const char *directory, const char *cluster)
-{
-    char path[PATH_MAX], why[FL_FILE_WHY_BYTES];
-    struct fl_store_identity found, wanted;
-    struct fl_buf content = FL_BUF_INIT;
-    bool is_same;
-
-    snprintf(path, sizeof path, "%s/identity", directory);
-    fl_handshake_cluster_id(cluster, wanted.cluster_id);
-    is_same = fl_file_read(path, FL_IDENTITY_SIZE, &content, why) == FL_OK &&
-              content.len == FL_IDENTITY_SIZE &&
-              fl_format_identity_decode(content.data, &found) == FL_OK &&
-              memcmp(found.cluster_id, wanted.cluster_id, sizeof found.cluster_id) == 0;
-    fl_buf_deinit(&content);
-    return is_same;
-}
-
-static void keep_literal(struct fl_options *o, const struct given *given)
-{
-    if (fl_option_row_set(o, given->value.row, given->literal))
-        fl_warnings_add(&o->warnings,
-                        "%s: the quotes or the comment are read as part of the value, because "
-                        "existing data was stored under that exact name. To make this explicit, "
-                        "write '%s' on every node and gateway",
-                        given->value.place, given->literal);
-}
-
-static void keep_stored_names(struct fl_options *o, const struct given *const *last)
-{
-    const struct given *cluster = last[fl_option_row_index(fl_option_row_find(FL_STR("cluster")))];
-
-    for (size_t i = 0; i < FL_OPTIONS_MAX; i++) {
-        if (last[i] != NULL && last[i]->literal != NULL &&
-            (last[i]->value.row->traits & PATH) != 0 && access(last[i]->literal, F_OK) == 0)
-            keep_literal(o, last[i]);
-    }
-    if (cluster != NULL && cluster->literal != NULL && o->directory != NULL &&
-        belongs_to_cluster(o->directory, cluster->literal))
-        keep_literal(o, cluster);
-}
-
 /* --- Applying the values --- */
 
 /* Quotes say that an unusual character is meant. */
@@ -436,7 +385,6 @@ static int apply_all(struct collector *c)
             o->origins[i] = fl_xstr(fl_buf_str(&origins[i]));
         fl_buf_deinit(&origins[i]);
     }
-    keep_stored_names(o, last);
     return r;
 }
 
@@ -444,7 +392,6 @@ static void given_deinit(struct given *given)
 {
     free(given->value.text);
     free(given->value.place);
-    free(given->literal);
 }
 
 /* With --check-backup, ignores the environment variables for Redis and the cluster ID. A backup is
