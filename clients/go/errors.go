@@ -43,17 +43,12 @@ func (f *Failure) As(target any) bool {
 type LockTimeout struct {
 	Failure
 	Holder *Holder // nil: unknown
+
+	details *HolderDetails
 }
 
-var holderDetails annex[Holder, HolderDetails]
-
-// Details adds the value, slot and kind to Holder. It is nil unless Holder comes from the cluster.
-func (e *LockTimeout) Details() *HolderDetails {
-	if details, ok := holderDetails.get(e.Holder); ok {
-		return &details
-	}
-	return nil
-}
+// Details adds the value, slot and kind to Holder. It is nil unless the error comes from the cluster and has a Holder.
+func (e *LockTimeout) Details() *HolderDetails { return e.details }
 
 // Is is for errors.Is.
 func (e *LockTimeout) Is(target error) bool {
@@ -67,6 +62,10 @@ type Superseded struct{ Failure }
 type LockLost struct {
 	Failure
 	Work error // what the function of WithLock returned
+
+	loss        Loss
+	commit      *atomic.Value // holds a Commit; nil: CommitUnknown
+	hidesCancel bool          // the caller's context was not cancelled, so a context.Canceled in Work is no shutdown
 }
 
 // Loss says how a lock was lost.
@@ -75,45 +74,27 @@ type Loss struct {
 	By, Reason string    // if an operator caused the loss: who, and why
 }
 
-type lossDetails struct {
-	loss        Loss
-	commit      *atomic.Value
-	hidesCancel bool // the caller's context was not cancelled, so a context.Canceled in Work is no shutdown
-}
-
-var losses annex[LockLost, lossDetails]
-
-// Loss belongs to the pointer: to copy the error, use e.WithLoss(e.Loss()).
-func (e *LockLost) Loss() Loss {
-	details, _ := losses.get(e)
-	return details.loss
-}
+// Loss says how the lock was lost.
+func (e *LockLost) Loss() Loss { return e.loss }
 
 // Commit says what became of the lock's fenced transactions.
 func (e *LockLost) Commit() Commit {
-	if details, ok := losses.get(e); ok {
-		return details.commit.Load().(Commit)
+	if e.commit == nil {
+		return CommitUnknown
 	}
-	return CommitUnknown
+	return e.commit.Load().(Commit)
 }
 
 // WithLoss returns a copy of the error that has this Loss.
-func (e *LockLost) WithLoss(loss Loss) *LockLost { return e.with(loss, e.Commit(), e.hidesCancel()) }
+func (e *LockLost) WithLoss(loss Loss) *LockLost { return e.with(loss, e.Commit(), e.hidesCancel) }
 
 // WithCommit returns a copy of the error that has this Commit.
-func (e *LockLost) WithCommit(commit Commit) *LockLost {
-	return e.with(e.Loss(), commit, e.hidesCancel())
-}
-
-func (e *LockLost) hidesCancel() bool {
-	details, _ := losses.get(e)
-	return details.hidesCancel
-}
+func (e *LockLost) WithCommit(commit Commit) *LockLost { return e.with(e.loss, commit, e.hidesCancel) }
 
 func (e *LockLost) with(loss Loss, commit Commit, hidesCancel bool) *LockLost {
-	copied, details := *e, lossDetails{loss, new(atomic.Value), hidesCancel}
-	details.commit.Store(commit)
-	losses.put(&copied, details)
+	copied := *e
+	copied.loss, copied.commit, copied.hidesCancel = loss, new(atomic.Value), hidesCancel
+	copied.commit.Store(commit)
 	return &copied
 }
 
@@ -166,7 +147,7 @@ func (e *LockLost) Unwrap() error {
 	if errors.As(e.Work, new(*LostAfterCommit)) {
 		return nil
 	}
-	if e.hidesCancel() && errors.Is(e.Work, context.Canceled) {
+	if e.hidesCancel && errors.Is(e.Work, context.Canceled) {
 		return withoutCancel{e.Work}
 	}
 	return e.Work
@@ -256,10 +237,9 @@ func publicError(err error) error {
 		details := newHolder(info.Holder)
 		holder := details.Holder
 		if holder.Token == 0 {
-			return &LockTimeout{failure, nil}
+			return &LockTimeout{Failure: failure}
 		}
-		holderDetails.put(&holder, details)
-		return &LockTimeout{failure, &holder}
+		return &LockTimeout{Failure: failure, Holder: &holder, details: &details}
 	case fault.Lost, fault.Stale, fault.SessionGone:
 		return &LockLost{Failure: failure}
 	case fault.Unreachable, fault.NoLeader, fault.Limited, fault.NoSpace:

@@ -97,8 +97,8 @@ func (r *workRecord) report(err error) {
 	var loss *LockLost
 	if errors.As(err, &loss) {
 		r.isInDoubt.Store(true)
-		if details, ok := losses.get(loss); ok {
-			details.commit.Store(weightier(loss.Commit(), r.commit()))
+		if loss.commit != nil {
+			loss.commit.Store(weightier(loss.Commit(), r.commit()))
 		}
 	}
 }
