@@ -194,12 +194,6 @@ static bool is_unready_outsider(const struct kube_state *s, const struct kube_po
     return is_outsider(s, pod) && pod->phase != KUBE_READY;
 }
 
-static bool is_of_earlier_chart(const struct kube_state *s, const struct kube_pod *pod)
-{
-    (void)s;
-    return pod->is_of_earlier_chart;
-}
-
 static bool has_data(const struct kube_state *s, const struct kube_pod *pod)
 {
     (void)s;
@@ -464,17 +458,6 @@ struct kube_step kube_plan_identifying(const struct kube_state *s)
         s->pods[node].why);
 }
 
-/* Returns whether outdated nodes restart before new nodes join. Normally new nodes join first,
- * because their pods are not ready until then, and the disruption budget allows no eviction
- * meanwhile. But nodes from an earlier chart may refuse new nodes, so they restart first if
- * enough voters remain. */
-static bool restarts_come_first(const struct kube_state *s)
-{
-    return those(s, is_outsider) == 0 ||
-           (those(s, is_of_earlier_chart) != 0 &&
-            count(wanted_nodes(s) & ~those(s, is_outsider)) >= VOTERS_MIN);
-}
-
 /* Returns whether the disruption budget is used up by pods that only this Job can make ready: new
  * nodes, or several impaired voters (KP7). An eviction would then wait for ever. Bypassing the
  * budget is safe, because no drain can stop a voter either. */
@@ -665,7 +648,9 @@ struct kube_step kube_plan_after(const struct kube_state *s)
     if (s->cluster_id[0] != '\0' && !s->is_restoring && s->members == KUBE_NO_LEADER &&
         is_majority(s, empty))
         return s->is_forming ? await_formation(s, highest(empty)) : refuse_second_cluster(s);
-    if (those(s, is_outdated) != 0 && !s->is_restoring && restarts_come_first(s))
+    /* New nodes join before outdated nodes restart, because their pods are not ready until then,
+     * and the disruption budget allows no eviction meanwhile. */
+    if (those(s, is_outdated) != 0 && !s->is_restoring && those(s, is_outsider) == 0)
         return restart_next(s, those(s, is_outdated));
     if (s->cluster_id[0] == '\0' && empty == wanted_nodes(s))
         return form_cluster(s);

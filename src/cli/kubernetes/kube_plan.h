@@ -62,8 +62,7 @@ struct kube_pod {
     enum { KUBE_SILENT, KUBE_EMPTY, KUBE_HAS_DATA } directory;
     enum kube_role role;
     bool has_tls, has_rules;
-    bool has_leader;          /* The node reports on its peer port that it has a leader. */
-    bool is_of_earlier_chart; /* The pod was created by a chart older than 0.3.0. */
+    bool has_leader; /* The node reports on its peer port that it has a leader. */
     /* The pod's zone. It is empty if unknown, and is not looked up once the release has a
      * cluster. */
     char zone[64];

@@ -102,8 +102,7 @@ static bool fetch_objects(struct kube_release *r)
     return true;
 }
 
-/* Returns the annotation fencelock/revision of a pod or pod template, or NULL if a chart older than
- * 0.3.0 created it. */
+/* Returns the annotation fencelock/revision of a pod or pod template, or NULL if it has none. */
 static const char *revision_of(const json_t *pod)
 {
     return json_string_value(
@@ -234,7 +233,6 @@ static bool read_pod(struct kube_release *r, unsigned node)
         .phase = phase_of(pod),
         .has_tls = has_option(pod, TLS_OPTION),
         .has_rules = has_option(pod, RULES_OPTION),
-        .is_of_earlier_chart = pod != NULL && revision_of(pod) == NULL,
         .has_order = strcmp(kube_text(r->record, key), r->order) == 0,
     };
     explain_pod(view, pod, r->name);
@@ -431,17 +429,6 @@ bool kube_release_record(struct kube_release *r, json_t *data)
     return true;
 }
 
-/* Returns whether a chart older than 0.3.0 installed this release. Such a chart formed its cluster
- * at once and kept no record, so the release must be assumed to have a cluster. */
-static bool is_from_earlier_chart(const struct kube_release *r)
-{
-    for (unsigned i = 1; i <= KUBE_NODES_MAX; i++)
-        if (r->state.pods[i].is_of_earlier_chart)
-            return true;
-    return r->stateful_set != NULL &&
-           revision_of(kube_get(r->stateful_set, "spec/template")) == NULL;
-}
-
 /* Saves the ID of the running cluster in the release's record. During a restore the old ID stays
  * until the restore is complete, so that an interrupted restore is repeated. */
 static bool record_cluster(struct kube_release *r)
@@ -451,8 +438,6 @@ static bool record_cluster(struct kube_release *r)
 
     if (present != NULL && !s->is_restoring)
         memcpy(s->cluster_id, present, sizeof s->cluster_id);
-    if (s->cluster_id[0] == '\0' && is_from_earlier_chart(r))
-        SET_TEXT(s->cluster_id, KUBE_UNKNOWN_ID);
     return strcmp(s->cluster_id, kube_text(r->record, "data/cluster")) == 0 ||
            kube_release_record(r, json_pack("{s:s}", "cluster", s->cluster_id));
 }

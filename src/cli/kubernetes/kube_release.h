@@ -13,9 +13,6 @@
 #include "cli/kubernetes/kube_plan.h"
 
 #define KUBE_ORDER_KEY "SET_ASIDE_%u"
-/* Stands in for the ID of a cluster that an earlier chart formed, and that has not answered since
- * the upgrade. */
-#define KUBE_UNKNOWN_ID "unknown"
 
 struct kube_release {
     /* The caller sets this group of fields, and keeps the strings alive. */

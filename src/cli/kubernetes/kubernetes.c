@@ -461,15 +461,12 @@ static int withdraw_orders(struct kube_release *r)
 }
 
 /* Returns whether the StatefulSet must be deleted and created again. A manifest cannot change the
- * volume size of an existing StatefulSet. Nor can a server-side apply remove the rollingUpdate
- * setting that an earlier chart's update strategy got by default. */
+ * volume size of an existing StatefulSet. */
 static bool needs_new_stateful_set(const struct job *job)
 {
     const struct kube_release *r = &job->release;
 
-    return r->stateful_set != NULL &&
-           (kube_volumes_grow(r, job->volume_size) ||
-            kube_get(r->stateful_set, "spec/updateStrategy/rollingUpdate") != NULL);
+    return r->stateful_set != NULL && kube_volumes_grow(r, job->volume_size);
 }
 
 /* Deletes the StatefulSet, but leaves its pods running. Helm then creates it again from the

@@ -23,7 +23,6 @@ from rig import BIN, PATIENCE, ROOT, TOOL, Daemon, Process, at_once, environment
 
 CHART = "packaging/kubernetes/fencelock"
 RELEASES = released.commits(since="4a3fb76")  # the first with a chart
-WITHOUT_JOBS = "15dc6d8f"  # the last release whose chart keeps no record of its cluster
 SECURED = {"tls": {"secret": "tls"}, "accessSecret": "access"}
 CERTIFICATES = {"metadata": {"name": "certificates.cert-manager.io"}, "spec": {
     "group": "cert-manager.io", "scope": "Namespaced", "names": {"kind": "Certificate", "plural": "certificates"},
@@ -404,36 +403,22 @@ class Changes(Release):
         self.change(self.upgrade)
 
 
-class EarlierCharts(Release):
-    def upgrade_from(self, commit, with_lease=False):
+class TheLastChart(Release):
+    def test_an_upgrade_with_helm_3(self):
+        self.helm_program = from_conda("kubernetes-helm=3") / "helm"
+        self.test_an_upgrade()
+
+    def test_an_upgrade(self):
         self.secure()
         del self.values["nodeTimeout"]
-        self.upgrade(chart=f"{released.source(commit)}/{CHART}", image=image_of(RELEASES[-1]))
+        self.upgrade(chart=f"{released.source(RELEASES[-1])}/{CHART}", image=image_of(RELEASES[-1]))
         self.hold()
-        if with_lease:
-            self.tool("acquire", "leased", "--lease", "1h", "--hold-session", self.dir / "lease")
+        self.tool("acquire", "leased", "--lease", "1h", "--hold-session", self.dir / "lease")
         self.change(lambda: self.helm("upgrade", "fencelock", f"{ROOT}/{CHART}", "--reuse-values", "--wait",
                                       "--set", "image=fencelock:new,nodes=5"), nodes=5, restarts=(1, 2, 3))
-
-    def test_the_first_chart_with_helm_3(self):
-        self.helm_program = from_conda("kubernetes-helm=3") / "helm"
-        self.upgrade_from(RELEASES[0])
-
-    def test_a_chart_without_jobs(self):
-        self.upgrade_from(WITHOUT_JOBS)
-
-    def test_the_last_chart(self):
-        self.upgrade_from(RELEASES[-1], with_lease=True)
         [lease] = json.loads(self.tool("describe", "leased", "--json"))["holders"]
         self.assertEqual(lease["token"], self.token + 1)
         self.tool("release", self.dir / "lease")
-
-    def test_volumes_that_were_lost_under_a_chart_without_jobs(self):
-        del self.values["nodeTimeout"]
-        self.upgrade(chart=f"{released.source(WITHOUT_JOBS)}/{CHART}", image=image_of(RELEASES[-1]))
-        self.lose_volumes(1, 2, 3)
-        self.assertIn("restore.cluster=unknown", self.upgrade(image="fencelock:new", code=1))
-        self.assert_no_cluster()
 
     def test_manifests_without_helm(self):
         def apply(chart, image):
@@ -444,7 +429,8 @@ class EarlierCharts(Release):
         def upgrade():
             apply(f"{ROOT}/{CHART}", "fencelock:new")
             return self.await_job("fencelock-check"), self.await_job("fencelock-apply")
-        apply(f"{released.source(WITHOUT_JOBS)}/{CHART}", image_of(RELEASES[-1]))
+        apply(f"{released.source(RELEASES[-1])}/{CHART}", image_of(RELEASES[-1]))
+        self.assertEqual((self.await_job("fencelock-check"), self.await_job("fencelock-apply")), (True, True))
         self.hold()
         self.assertEqual(self.change(upgrade, restarts=(1, 2, 3)), (True, True))
         self.lose_volumes(1, 2, 3)
@@ -539,7 +525,7 @@ class Disasters(Release):
 
     def test_as_rendered_by_argo_cd(self):
         del self.values["nodeTimeout"]
-        self.assertEqual(self.sync(f"{released.source(WITHOUT_JOBS)}/{CHART}", image=image_of(RELEASES[-1])), "")
+        self.assertEqual(self.sync(f"{released.source(RELEASES[-1])}/{CHART}", image=image_of(RELEASES[-1])), "")
         token = self.hold()
         self.assertEqual(self.change(lambda: self.sync(nodes=5, image="fencelock:new"), nodes=5, restarts=(1, 2, 3)),
                          "")

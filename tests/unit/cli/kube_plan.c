@@ -344,24 +344,24 @@ TEST(a_cluster_without_a_spare_voter_may_shrink_and_first_removes_the_node_that_
 }
 
 /* A growth has failed for lack of machines. */
-TEST(no_voter_restarts_while_another_pod_could_take_its_place)
+TEST(no_voter_restarts_while_a_new_node_has_no_machine)
 {
     struct kube_state s = outdated(3);
 
     s.nodes = s.replicas = 5;
     s.pods[4] = (struct kube_pod){KUBE_UNREADY, .directory = KUBE_EMPTY};
     s.pods[5] = (struct kube_pod){KUBE_UNSCHEDULED, KUBE_OUTDATED};
-    s.has_other_template = s.pods[1].is_of_earlier_chart = true;
+    s.has_other_template = true;
     expect(kube_plan_before(&s), KUBE_DONE, 0); /* the change may repair node 5 */
     expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(5));
     s.pods[5].revision = KUBE_CURRENT;
-    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+    expect(kube_plan_after(&s), KUBE_ADD, KUBE_BIT(4));
     s.wants_tls = true;
     expect_refusal(kube_plan_before(&s), "node 5 has no machine");
     s.pods[5].phase = KUBE_UNREADY;
     expect(kube_plan_before(&s), KUBE_DONE, 0);
     s.wants_tls = false;
-    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(2));
+    expect(kube_plan_after(&s), KUBE_ADD, KUBE_BIT(4));
 }
 
 TEST(new_nodes_join_before_the_others_are_evicted)
@@ -494,7 +494,7 @@ TEST(without_a_leader_nodes_can_be_added_but_not_removed)
     expect(kube_plan_before(&s), KUBE_DONE, 0);
 }
 
-TEST(members_that_an_earlier_chart_left_behind_go_before_any_restart)
+TEST(members_without_a_pod_are_removed_before_any_restart)
 {
     struct kube_state s = outdated(5);
 

@@ -11,7 +11,6 @@ spec:
   podManagementPolicy: Parallel # A node is ready only when others run.
   updateStrategy: # The Job "apply" restarts the pods: Kubernetes would stop one while another is down.
     type: OnDelete
-    rollingUpdate: null # removes the default that an earlier chart got
   ordinals:
     start: 1
   selector:
