@@ -139,9 +139,15 @@ void fl_options_print_help(void)
     print_option("--version", "print the version, and exit");
     print_option("--help", "show this help");
     for (size_t g = 0; g < FL_ARRAY_LEN(groups); g++) {
-        printf("\n%s:\n", groups[g].title);
-        for (size_t i = 0; (row = fl_option_row_at(i)) != NULL; i++)
-            if (group_of(row) == &groups[g])
-                print_row(row);
+        bool is_first = true;
+
+        for (size_t i = 0; (row = fl_option_row_at(i)) != NULL; i++) {
+            if (group_of(row) != &groups[g])
+                continue;
+            if (is_first)
+                printf("\n%s:\n", groups[g].title);
+            is_first = false;
+            print_row(row);
+        }
     }
 }

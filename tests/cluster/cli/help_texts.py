@@ -43,8 +43,9 @@ class Help(unittest.TestCase):
         self.assertEqual([name for group in found.values() for name in group], commands())
         self.assertIn("run", found["Take locks"])
 
-    def test_only_obsolete_options_of_the_daemon_lack_a_group(self):
-        self.assertEqual(groups(DAEMON)["Other options"], ["--join", "--peer-questions"])
+    def test_each_option_of_the_daemon_has_a_group(self):
+        self.assertIn("--node-id", groups(DAEMON)["Node and cluster"])
+        self.assertNotIn("Other options", output(DAEMON, "--help"))
 
     def test_defaults_have_units_and_are_the_real_ones(self):
         entries = re.sub(r"\n {3,}", " ", output(DAEMON, "--help"))
