@@ -35,10 +35,9 @@ class Options(unittest.TestCase):
                 self.assertEqual(error_of(lambda: lock.Acquire(session_id=second, name="L", wait_ms=1000))[1],
                                  "OVER_QUOTA")
 
-    def test_both_names_of_the_limit_on_queries(self):
-        for option in "--client-queries=1", "--peer-questions=1":
-            lock = self.node(option).lock(1)
-            wait_for(lambda: error_of(lambda: lock.Describe(name="L"))[1] == "RATE_LIMITED", option)
+    def test_the_limit_on_queries(self):
+        lock = self.node("--client-queries=1").lock(1)
+        wait_for(lambda: error_of(lambda: lock.Describe(name="L"))[1] == "RATE_LIMITED", "a refusal")
 
     def test_the_commit_interval_gathers_requests(self):
         bed = self.node("--commit-interval=100ms")

@@ -50,7 +50,7 @@ class Options(Programs):
         self.write("rules", "serial 4\na, b read x/ y/\n")
         self.call(TOOL, "credential", ";a", "--add", "credentials")
         printed = self.check(NODE + " rules = rules\ncredentials = credentials\nredis_password = hunter2\n",
-                             "--auto-replace", "1h30m", "--peer-questions=5", SNAPSHOT_BYTES="2GiB\n").stdout
+                             "--auto-replace", "1h30m", "--client-queries=5", SNAPSHOT_BYTES="2GiB\n").stdout
         for line in ("rules = rules  # conf, line 4", "redis_password = (hidden)  # conf, line 6",
                      "auto_replace = 5400000ms  # the command line", "client_queries = 5  # the command line",
                      "snapshot_bytes = 2147483648  # the environment variable FENCELOCK_SNAPSHOT_BYTES",
@@ -175,17 +175,19 @@ class Options(Programs):
         os.truncate(rules, 33 << 20)
         self.assertIn("larger than 32 MiB", self.check(NODE, RULES=rules, code=64).stderr)
 
-    def test_data_keeps_a_name_that_includes_quotes_or_a_comment(self):
-        peer = free_address()
-        self.start("", "--dir=data # ssd", '--cluster="eu"', "--bootstrap", f"--peer=1={peer}", peer=peer)
-        done = self.check('node_id = 1\npeer = 1=a\ndir = data # ssd\ncluster = "eu"\n')
+    def test_a_name_can_include_quotes_or_a_comment_sign(self):
+        done = self.check("node_id = 1\npeer = 1=a\ndir = 'data # ssd'\ncluster = '\"eu\"'\n")
         self.assertIn('dir = data # ssd  # conf, line 3\ncluster = "eu"  #', done.stdout)
-        self.assertEqual(done.stderr.count("stored under that exact name"), 2)
+
+    def test_the_check_names_the_line_of_a_removed_option(self):
+        for option in "join = yes", "peer_questions = 5":
+            said = self.check(f"{NODE}{option}\n", code=64).stderr
+            self.assertIn(f'"{option.split()[0]}" in line 4 of conf is not a known option', said)
 
     def test_a_node_joins_with_the_address_of_one_member(self):
         first, second = (f"127.0.0.1:{port}" for port in free_ports(2))
         _, endpoint = self.start("dir = one", peer=first)
-        _, joined = self.start("dir = two", "--join", f"--peers=1={first} 2={second}", node=2, peer=second)
+        _, joined = self.start("dir = two", f"--peers=1={first} 2={second}", node=2, peer=second)
         self.await_log("became leader")
         self.call(TOOL, "node", "add", f"2=tcp://{second}/", "--standby", "--timeout=1m", ENDPOINTS=endpoint)
         self.call(TOOL, "run", "x", "--timeout=1m", "--", "true", ENDPOINTS=joined)

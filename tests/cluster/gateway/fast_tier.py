@@ -22,6 +22,19 @@ class WithoutRedis(unittest.TestCase):
             holder.hear("released")
             holder.leave()
 
+    def test_each_response_about_a_fast_lock_has_its_fast_token(self):
+        with Bed(nodes=1) as bed:
+            stub, holder = bed.lock(1), Stream(bed, 1)
+            holder.acquire("a", 1)
+            grant = holder.hear("acquired").response
+            seen = [grant, stub.Acquire(session_id=stub.create_session(60000), name="a", tier="FAST").holder,
+                    *stub.Describe(name="a", tier="FAST").holders, *stub.List(prefix="a", tier="FAST").items]
+            self.assertFalse(stub.Describe(name="a").holders[0].HasField("fast_token"))
+            stub.ForceRelease(name="a", token=grant.token, reason="test")
+            seen.append(holder.hear("lost"))
+            self.assertEqual([response.fast_token for response in seen], 5 * [grant.token])
+            holder.leave()
+
     def test_curl_gets_a_strict_lock_too(self):
         with Bed(nodes=1, http=True) as bed:
             session = call_http(bed.http[1], "LockService/OpenSession", client="curl")["session_id"]

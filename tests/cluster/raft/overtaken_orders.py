@@ -9,9 +9,7 @@ from rig import PATIENCE, Bed, wait_for
 
 
 class Repeater(grpc.GenericRpcHandler):
-    """Forwards calls to a node, but repeats each order until the node refuses it, and answers only with that refusal.
-
-    It hides the node's features, so the tool orders each step, as it does while a member runs release 0.1.0."""
+    """Forwards calls to a node, but repeats each order until the node refuses it, and answers with that refusal."""
 
     def __init__(self, channel):
         self.channel = channel
@@ -22,7 +20,7 @@ class Repeater(grpc.GenericRpcHandler):
         forward = self.channel.unary_unary(details.method)
 
         def answer(request, context):
-            if name not in ("AddNode", "PromoteNode"):
+            if name not in ("AddNode", "RemoveNode"):
                 return forward(request, timeout=PATIENCE)
 
             def refusal():
@@ -33,7 +31,7 @@ class Repeater(grpc.GenericRpcHandler):
             context.set_trailing_metadata(call.trailing_metadata())
             context.abort(call.code(), call.details())
 
-        return None if name == "GetFeatures" else grpc.unary_unary_rpc_method_handler(answer)
+        return grpc.unary_unary_rpc_method_handler(answer)
 
 
 @contextlib.contextmanager
@@ -51,15 +49,14 @@ def repeater_for(endpoint):
 
 class OvertakenOrders(unittest.TestCase):
     def setUp(self):
-        self.bed = self.enterContext(Bed(nodes=3))
+        self.bed = self.enterContext(Bed(nodes=4))
         self.endpoint, self.refused = self.enterContext(repeater_for(self.bed.endpoints([self.bed.leader()])))
 
-    def test_two_steps_that_are_already_done_are_no_failure(self):
-        new = self.bed.new_node()
-        self.bed.start(new)
-        done = self.bed.tool("node", "add", f"{new}=127.0.0.1:{self.bed.peer_ports[new]}", "--endpoints", self.endpoint)
-        self.assertIn("is a voter", done.stdout)
-        self.assertEqual(self.refused, ["AddNode", "PromoteNode"])
+    def test_a_removal_that_is_already_done_is_no_failure(self):
+        follower = next(i for i in self.bed.nodes if i != self.bed.leader())
+        done = self.bed.tool("node", "remove", follower, "--endpoints", self.endpoint)
+        self.assertIn("removed", done.stdout)
+        self.assertEqual(self.refused, ["RemoveNode"])
 
     def test_the_same_refusal_twice_is_final(self):
         taken = f"9=127.0.0.1:{self.bed.peer_ports[1]}"

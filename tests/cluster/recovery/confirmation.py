@@ -19,12 +19,11 @@ def refusal(stub, name):
 
 
 def listing(asked, about):
-    """What a node says when the other cluster asks. It must say the same to release 0.2.0."""
+    """What a node says when the other cluster asks."""
     cluster_id = about.lock(1).GetPlacement().cluster_id
     with contextlib.closing(Stub(asked.endpoints([1]))) as stub:
         answer = stub.CheckCluster(cluster_id=cluster_id)
-        stub.metadata = [("fencelock-cluster", cluster_id)]
-        return answer.Listing.Name(answer.listing), error_of(stub.GetFastTier)[2]
+        return answer.Listing.Name(answer.listing)
 
 
 class Confirmation(Operator):
@@ -49,7 +48,7 @@ class Confirmation(Operator):
     def test_clusters_that_were_replaced_together_do_not_confirm_each_other(self):
         eu, us, ap = self.start_three()
         self.start("eu2"), self.start("us2")
-        wait_for(lambda: listing(eu, us) == ("CONFIRMED", "confirmed"), "the answers to eu")
+        wait_for(lambda: listing(eu, us) == "CONFIRMED", "the answers to eu")
         ap.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
         token(us, "us/job")  # the running coordinator is enough
         ap.start(1), ap.leader(), eu.kill(1), us.kill(1)
@@ -65,9 +64,9 @@ class Confirmation(Operator):
     def test_a_node_without_a_leader_confirms_nothing(self):
         eu, us = self.start("eu", nodes=3), self.start("us")
         self.create()
-        wait_for(lambda: listing(eu, us) == ("CONFIRMED", "confirmed"), "the answer of us")
+        wait_for(lambda: listing(eu, us) == "CONFIRMED", "the answer of us")
         eu.kill(2, 3)
-        wait_for(lambda: listing(eu, us) == ("LISTING_UNKNOWN", None), "the loss of the leader")
+        wait_for(lambda: listing(eu, us) == "LISTING_UNKNOWN", "the loss of the leader")
         us.kill(1), us.start(1, "--confirm-placement"), us.leader()
         self.assertEqual(refusal(us.lock(1), "us/job"), "NO_LEADER")
         eu.start(2)

@@ -14,7 +14,6 @@ static struct rig *setup(void)
 {
     struct rig *rig = rig_new(0);
 
-    fl_node_set_level(rig->node, fl_format_level);
     rig_lead(rig);
     rig_open(rig, 1, TTL);
     rig_open(rig, 2, TTL); /* of the same client */
