@@ -4,6 +4,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -68,6 +69,12 @@ func main() {
 	templates := template.New("chart").Option("missingkey=zero").Funcs(sprig.TxtFuncMap())
 	templates.Funcs(template.FuncMap{
 		"include": func(name string, data any) string { return render(templates, name, data) },
+		"required": func(message string, value any) (any, error) {
+			if value == nil || value == "" {
+				return nil, errors.New(message)
+			}
+			return value, nil
+		},
 		"toYaml": func(value any) (string, error) {
 			text, err := yaml.Marshal(value)
 			return strings.TrimSuffix(string(text), "\n"), err

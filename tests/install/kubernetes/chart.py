@@ -288,6 +288,14 @@ class Chart(unittest.TestCase):
                 self.render(values, stderr=subprocess.PIPE)
             self.assertIn("remove app.kubernetes.io/component", refusal.exception.stderr)
 
+    def test_a_value_that_needs_its_default_cannot_be_null(self):
+        for name, values in (("nodeTimeout", {"nodeTimeout": None}),
+                             ("backup.keep", {"backup": {"schedule": "@daily", "keep": None}}),
+                             ("backup.size", {"backup": {"schedule": "@daily", "size": None}})):
+            with self.assertRaises(subprocess.CalledProcessError) as refusal:
+                self.render(values, stderr=subprocess.PIPE)
+            self.assertIn(f"{name} has no value: set it", refusal.exception.stderr)
+
     def test_closed_ports_stay_open_to_the_jobs_and_backups(self):
         [policy] = (one for one in self.rendered["platform"] if one["kind"] == "NetworkPolicy")
         given, own = policy["spec"]["ingress"][0]["from"]

@@ -1,5 +1,5 @@
-{{- /* `helm upgrade --reuse-values` omits the defaults of values that the installed chart did not have. So each value
-       that was added after the first release needs its default in the templates, too. */}}
+{{- /* `helm upgrade --reuse-values` omits the defaults of values that the installed chart did not have. So a value that
+       the last release lacks needs its default in the templates, too. `default dict` allows a section to be null. */}}
 
 {{- /* No value and no alias may change this: another name is another, empty cluster, which grants held locks. */}}
 {{- define "fencelock.name" -}}

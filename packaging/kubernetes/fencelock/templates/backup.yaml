@@ -25,7 +25,7 @@ spec:
           restartPolicy: Never # keeps the log of each attempt
           containers:
             - name: backup
-              command: [/usr/bin/fencelock, backup, /backups, --keep={{ $backup.keep | default 28 }}, --timeout=2m]
+              command: [/usr/bin/fencelock, backup, /backups, --keep={{ $backup.keep | required "backup.keep has no value: set it, or use --reset-then-reuse-values instead of --reuse-values" }}, --timeout=2m]
               {{- include "fencelock.container" $kind | nindent 14 }}
                 - {name: backups, mountPath: /backups}
               env:

@@ -128,11 +128,11 @@ spec:
             {{- if and $isCheck $.Values.tls.issuer }}
             - --cert-manager
             {{- end }}
-            - {{ print "--wait=" ($.Values.nodeTimeout | default "4m") | quote }}
+            - {{ print "--wait=" ($.Values.nodeTimeout | required "nodeTimeout has no value: set it, or use --reset-then-reuse-values instead of --reuse-values") | quote }}
             - {{ print "--volume-size=" $.Values.storage.size | quote }}
             - {{ print "--storage-class=" ($.Values.storage.class | default "") | quote }}
             {{- if and $backup.schedule (not $backup.claim) }}
-            - {{ print "--backup-size=" ($backup.size | default "2Gi") | quote }}
+            - {{ print "--backup-size=" ($backup.size | required "backup.size has no value: set it, or use --reset-then-reuse-values instead of --reuse-values") | quote }}
             {{- end }}
             {{- with $restore.cluster }}
             - --restore-cluster={{ . }}

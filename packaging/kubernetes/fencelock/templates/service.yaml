@@ -5,7 +5,9 @@ metadata:
   name: {{ include "fencelock.name" . | quote }}
   {{- include "fencelock.metadata" (list . $service.annotations) | nindent 2 }}
 spec:
-  type: {{ $service.type | default "ClusterIP" }}
+  {{- with $service.type }}
+  type: {{ . }}
+  {{- end }}
   {{- with $service.trafficDistribution }}
   trafficDistribution: {{ quote . }}
   {{- end }}
