@@ -53,7 +53,7 @@ def java_options(builder):
 
 def c_options(source):
     fields = inside(r"\nstruct fl_(?:\w+_options|client_tls) \{(.*?)\n\};", r"\(\*(\w+)\)[^;]*|(\w+)[,;]", source)
-    return {callback or plain for callback, plain in fields if not plain.startswith("reserved")}
+    return {callback or plain for callback, plain in fields if not plain.startswith(("reserved", "unused"))}
 
 
 def flags(source):
