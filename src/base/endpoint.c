@@ -75,10 +75,8 @@ const char *fl_endpoint_read(struct fl_str text, enum fl_port port, char out[FL_
     const char *host;
 
     text = fl_value_path(fl_value_trim(text));
-    for (size_t i = 0; i < text.len; i++) {
-        if ((uint8_t)text.data[i] > '~')
-            return "has a character that is not ASCII: type the address again";
-    }
+    if (!fl_value_is_ascii(text))
+        return "has a character that is not ASCII: type the address again";
     snprintf(copy, sizeof copy, "%.*s", FL_STR_ARGS(text));
     if (strchr(copy, '@') != NULL)
         return HAS_LOGIN;

@@ -32,6 +32,15 @@ bool fl_is_blank(char c)
     return c != '\0' && strchr(FL_BLANKS, c) != NULL;
 }
 
+bool fl_value_is_ascii(struct fl_str text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        if ((uint8_t)text.data[i] > '~')
+            return false;
+    }
+    return true;
+}
+
 bool fl_value_is_text(struct fl_str text)
 {
     return text.len == 0 || (fl_str_is_utf8(text) && memchr(text.data, '\0', text.len) == NULL);

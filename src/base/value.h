@@ -17,6 +17,7 @@
 #define FL_VALUE_NOT_TEXT "is not UTF-8 text: save the file as UTF-8"
 
 bool fl_is_blank(char c);
+bool fl_value_is_ascii(struct fl_str text);
 /* Whether `text` is valid UTF-8 without a zero byte. */
 bool fl_value_is_text(struct fl_str text);
 /* Returns `text` without a leading byte order mark, and without blanks or line ends on either

@@ -165,12 +165,18 @@ static int read_item(struct fl_options *o, const struct fl_option_value *value, 
         else
             fault = "gives one ID twice, with different values: remove one";
     }
-    if (fault != NULL)
+    if (fault != NULL) {
         snprintf(why, FL_OPTIONS_WHY_BYTES, "%s %s", value->place, fault);
-    else if (!fl_option_row_set(o, row, item))
-        snprintf(why, FL_OPTIONS_WHY_BYTES, "%s must be %s", value->place, row->form);
-    else
+    } else if (!fl_option_row_set(o, row, item)) {
+        bool may_be_unicode = (row->traits & (NAME | PATH | SECRET | PREFIX | IDENTITY)) != 0;
+
+        snprintf(why, FL_OPTIONS_WHY_BYTES, "%s must be %s%s", value->place, row->form,
+                 may_be_unicode || fl_value_is_ascii(fl_str_from(item))
+                     ? ""
+                     : ", but has a character that is not ASCII");
+    } else {
         r = FL_OK;
+    }
     fl_buf_deinit(&plain);
     return r;
 }

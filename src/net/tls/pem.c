@@ -20,8 +20,9 @@
     "is binary data or UTF-16: convert each part to PEM with `openssl x509`, `openssl crl`, "      \
     "`openssl pkey` or `openssl pkcs7 -print_certs` (-inform DER), or with `iconv`"
 #define IS_BLOCK                                                                                   \
-    "has a PEM block that is damaged, indented or of another kind: copy it again, or convert it "  \
-    "with `openssl pkcs7 -print_certs`. `openssl pkey` removes a passphrase"
+    "has a damaged, indented or unknown PEM block, or wrong line breaks: copy it again, or "       \
+    "convert "                                                                                     \
+    "it with `openssl pkcs7 -print_certs`. `openssl pkey` removes a passphrase"
 #define IS_BASE64                                                                                  \
     "has Base64 outside a PEM block: decode it with `base64 -d`, and convert DER with "            \
     "`openssl x509`, `openssl crl` or `openssl pkey` (-inform DER)"

@@ -57,6 +57,14 @@ class Options(Programs):
                      "cluster = fencelock  # default", "access: 4 rules (serial 4), 1 credentials"):
             self.assertIn(line, printed.splitlines())
 
+    def test_a_pasted_character_is_named_as_the_cause(self):
+        for line, cause in (("snapshot_every =\u00a05", "is not ASCII"), ("listen = 127.0.0.1:1\u200b", "is not ASCII"),
+                            ("strict_prefixes = a/, b/\u200b", "invisible"), ("zone = a\u00a0", "no-break space"),
+                            ("audit_log = audit\u00a0", "no-break space")):
+            self.assertRegex(self.check(f"{NODE}{line}\n", code=64).stderr, f"line 4 .*{cause}")
+        self.check(f'{NODE}strict_prefixes = a/, "b\u00a0c/"\n')
+        self.assertIn("line 4 is not UTF-8 text", self.check(f"{NODE}# Köln\n".encode("cp1252"), code=64).stderr)
+
     def test_a_long_time_without_a_unit_keeps_its_meaning_and_warns(self):
         for option, number in ("lease_max", 3600), ("lease_max", 9999), ("auto_replace", 1), ("auto_replace", 30):
             for done in (self.check(f"{NODE}{option} = {number}\n"),

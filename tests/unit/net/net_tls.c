@@ -518,7 +518,7 @@ TEST(invalid_files_leave_the_old_ones_in_use)
 
     copy("young.crt", "changing.crt", 200);
     assert_int_equal(fl_tls_refresh(tls, why), FL_E_INVALID);
-    assert_non_null(strstr(why, "line 1 has a PEM block that is damaged"));
+    assert_non_null(strstr(why, "line 1 has a damaged, indented"));
 
     copy("young.crt", "changing.crt", SIZE_MAX);
     assert_int_equal(fl_tls_refresh(tls, why), FL_E_INVALID);

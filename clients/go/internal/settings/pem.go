@@ -13,8 +13,9 @@ import (
 // comments, the marker of a block or a line of Base64.
 var notRemark = regexp.MustCompile(`[\x00-\x08\x0e-\x1f]|(?m)(^|\r)[ \t]*(([^#;\s][^\r\n]*)?(BEGIN |-----END )|[A-Za-z0-9+/]{60})`)
 
-const howToConvert = "copy a damaged or indented block again. Convert DER with `openssl x509`, `openssl crl` or " +
-	"`openssl pkey` (-inform DER), PKCS #7 with `openssl pkcs7 -print_certs`, a TRUSTED CERTIFICATE with `openssl x509`, " +
+const howToConvert = "copy the block again if it is damaged or indented, or has wrong line breaks. " +
+	"Convert DER with `openssl x509`, `openssl crl` or `openssl pkey` (-inform DER), " +
+	"PKCS #7 with `openssl pkcs7 -print_certs`, a TRUSTED CERTIFICATE with `openssl x509`, " +
 	"bare Base64 with `base64 -d`, and UTF-16 with `iconv`"
 
 // readPEM reads a file of certificates, keys and revocation lists. It returns the lists separately, and the rest as
