@@ -26,7 +26,8 @@ ENDPOINTS = [
     '"\\127.0.0.1:{port}"', "\ufeff'{node}'", "{node},\ufeff{node}",
 ]
 WRONG_ENDPOINTS = ["3362", "::1", "a:1/b", "redis://a", "a:65536", "a:secret@b", "a:1?password=secret", ",",
-                   "\u201ca:1\u201d", "a\u200b:1", "a:1,\u00a0b:2", "a:1\u3000", "größe.invalid:1", '"a:1', '"a:1,b:2" c:3']
+                   "\u201ca:1\u201d", "a\u200b:1", "a:1,\u00a0b:2", "a:1\u3000",
+                   "größe.invalid:1", '"a:1', '"a:1,b:2" c:3']
 
 NAMES_OF_NODE = "IP:127.0.0.1,IP:::1,DNS:locks.example.com,DNS:node*.eu.example.com,URI:spiffe://example.com/locks"
 SERVER_NAMES = [None, "locks.example.com", "LOCKS.example.com", "locks.example.com.", ".example.com",
@@ -51,7 +52,8 @@ def after_first(rewrite):
     def layout(pem):
         first, second = re.findall(r"(?s)-----BEGIN .*?END .*?\n", pem)
         rewritten = rewrite(second)
-        return first.encode() + (rewritten.encode() if isinstance(rewritten, str) else rewritten) + b"\n" + first.encode()
+        middle = rewritten.encode() if isinstance(rewritten, str) else rewritten
+        return first.encode() + middle + b"\n" + first.encode()
     return layout
 
 
@@ -59,9 +61,9 @@ def after_first(rewrite):
 LAYOUTS = {
     "plain": lambda pem: pem,
     "from Windows": lambda pem: "\ufeff" + pem.replace("\n", "\r\n"),
-    "files from Windows, concatenated": lambda pem: pem.replace("-----BEGIN", "\ufeff-----BEGIN").replace("\n", "\r\n"),
+    "several from Windows": lambda pem: pem.replace("-----BEGIN", "\ufeff-----BEGIN").replace("\n", "\r\n"),
     "no last line break": lambda pem: pem.strip(),
-    "with remarks": lambda pem: pem.replace("-----BEGIN", f"\nOur BACKEND CA\n{'=' * 70}\n-----BEGIN") + "\nThe end\n\n",
+    "remarks": lambda pem: pem.replace("-----BEGIN", f"\nOur BACKEND CA\n{'=' * 70}\n-----BEGIN") + "\nThe end\n\n",
     "after a comment": lambda pem: "".join(f"# {line}\n" for line in pem.splitlines()) + pem,
 }
 LAYOUTS_OF_OPENSSL = {

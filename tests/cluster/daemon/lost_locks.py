@@ -102,7 +102,8 @@ class Listing(OneNode):
         for words, complaint in [("L --since 1h", "--since needs --lost"), ("--lost --ago 1h", "use --since"),
                                  ("", "NAME"),
                                  ("--lost --since night", "--since: invalid"),
-                                 ("--lost --since 2am", "such as 02:00"), ("--lost --since 2999-01-01", "in the future"),
+                                 ("--lost --since 2am", "such as 02:00"),
+                                 ("--lost --since 2999-01-01", "in the future"),
                                  ("--lost a b", "unexpected"), ("L --max 1001", "1000")]:
             self.assertIn(complaint, self.bed.tool("history", *words.split(), code=64).stderr)
         for field, value in ("page_token", "7"), ("page_size", 1001), ("prefix", "a\n"):
