@@ -38,6 +38,7 @@ struct region {
     struct fence *fence;
     char letter[2];      /* in the names of its processes */
     struct truth *truth; /* of the newest cluster on its machines */
+    struct truth *copied; /* of an old copy of that cluster (copies.h); or NULL */
     struct region_options options;
     struct replica replicas[REPLICAS_MAX + 1]; /* [0] is not used */
     struct gateway_host gateways[REGION_GATEWAYS_MAX];

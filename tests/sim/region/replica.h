@@ -64,6 +64,7 @@ struct replica {
     struct process process;
     unsigned id;
     uint64_t server; /* its server ID */
+    unsigned port;   /* its peer address is "nID:PORT" */
     uint64_t greetings;
     /* Only a node with a gateway asks other clusters whether its own was replaced. */
     struct fl_loop loop;
@@ -119,6 +120,7 @@ struct replica {
     struct replica_peer {
         bool is_dialled, is_greeted;
         uint64_t server;          /* the server ID that it connects to */
+        unsigned port;            /* at which it does so */
         uint64_t life, dial_us;   /* the `life` of the other process at the last attempt; time of
                                    * the next attempt */
         uint64_t guest;           /* the server whose handshake arrived; 0: none */
@@ -210,12 +212,15 @@ void replica_hear_newcomer(void *ctx, struct conn *conn, const void *data, size_
 bool replica_stop(struct replica *r);
 
 /* Operator commands through a gateway. Return 0, or why the command is refused at once. */
-int replica_add(struct replica *r, unsigned id);
+int replica_add(struct replica *r, unsigned id); /* as a standby */
+int replica_add_voter(struct replica *r, unsigned id);
 int replica_replace(struct replica *r, unsigned old_id, unsigned id);
 int replica_promote(struct replica *r, unsigned id);
 int replica_remove(struct replica *r, unsigned id);
 int replica_transfer(struct replica *r, unsigned id);
 void replica_form(struct replica *r); /* the greeting of `fencelock init` */
+/* A leader appends an entry, as for a client's request. */
+void replica_append(struct replica *r);
 void replica_pause(struct replica *r, uint64_t until_us);
 /* Whether the status of this node says that the member with this node ID lags. */
 bool replica_reports_lag(const struct replica *r, unsigned id);

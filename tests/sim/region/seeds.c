@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "copies.h"
 #include "fake_system.h"
 #include "fast_tier.h"
 #include "liveness.h"
@@ -23,7 +24,7 @@ static const char *const fault_names[] = {
 _Static_assert(CHECKER_HOLD_STATES == FL_HOLD_ENDED + 1, "the checker counts each state");
 
 const char *const plot_names[PLOTS] = {"faults", "operator", "placement", "succession",
-                                       "fast",   "liveness", "zones"};
+                                       "fast",   "liveness", "zones", "copies"};
 
 enum plot seed_plot(uint64_t seed)
 {
@@ -35,6 +36,8 @@ enum plot seed_plot(uint64_t seed)
         return PLOT_LIVENESS;
     if (seed % 12 == 8)
         return PLOT_ZONES;
+    if (seed % 24 == 2)
+        return PLOT_COPIES;
     return seed % 6 == 0 ? PLOT_OPERATOR : seed % 6 == 3 ? PLOT_PLACEMENT : PLOT_FAULTS;
 }
 
@@ -48,7 +51,7 @@ bool seed_draws_kinds(uint64_t seed)
     region_draw(&options, &time);
     timeline_deinit(&time);
     return options.app.term_one_in != 0 && seed_plot(seed) != PLOT_FAST &&
-           seed_plot(seed) != PLOT_LIVENESS && seed_plot(seed) != PLOT_ZONES;
+           seed_plot(seed) != PLOT_LIVENESS && seed_plot(seed) != PLOT_ZONES && seed_plot(seed) != PLOT_COPIES;
 }
 
 static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
@@ -70,6 +73,10 @@ static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
     }
     if (plot == PLOT_ZONES) {
         zones_play(world);
+        return;
+    }
+    if (plot == PLOT_COPIES) {
+        copies_play(world);
         return;
     }
     if (plot == PLOT_FAULTS) {

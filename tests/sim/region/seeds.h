@@ -13,6 +13,7 @@ enum plot {
     PLOT_FAST,       /* one cluster with Redis: fast_tier.h */
     PLOT_LIVENESS,   /* a minority has faults for good: liveness.h */
     PLOT_ZONES,      /* a minority goes silent, and no client may notice: zones.h */
+    PLOT_COPIES,     /* the first node returns from an old image: copies.h */
     PLOTS,
 };
 extern const char *const plot_names[PLOTS];
