@@ -18,6 +18,7 @@ member_sources = files(
     'member_list.c',
     'member_peers.c',
     'member_snapshots.c',
+    'member_standing.c',
     'membership.c',
     'stored_state.c',
 )
