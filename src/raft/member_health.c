@@ -121,6 +121,10 @@ static void probe_idle_disk(struct fl_member *m)
 
 static void gossip(struct fl_member *m, const struct fl_member_info *members, unsigned n)
 {
+    struct fl_starts starts = fl_store_starts(m->store);
+
+    m->gossip.ours.disk.starts = starts.n;
+    m->gossip.ours.disk.start = fl_starts_last(&starts);
     m->gossip.ours.disk.term = fl_engine_durable_term(m->engine);
     m->gossip.ours.disk.committed = fl_engine_durable_commit_index(m->engine);
     fl_gossip_list_ready(&m->gossip, m->now_ms, leads(m), members, n);
@@ -132,8 +136,24 @@ static void gossip(struct fl_member *m, const struct fl_member_info *members, un
     }
 }
 
+static bool has_left(const struct fl_member *m, const struct fl_disk_state *state)
+{
+    return state->server != 0 && !fl_member__has(m, state->server);
+}
+
+bool fl_member_saw_leave(const struct fl_member *m, uint64_t node)
+{
+    const struct fl_disk_state *kept = fl_store_disk_states(m->store);
+
+    for (unsigned i = 0; i < FL_DISK_STATES_MAX; i++)
+        if (fl_server_node(kept[i].server) == node && has_left(m, &kept[i]))
+            return true;
+    return false;
+}
+
 /* Saves how far each other member's disk has come. This lets us detect a data directory that was
- * restored from an older copy, even if all nodes have restarted since. */
+ * restored from an older copy, even if all nodes have restarted since. The spare places keep the
+ * servers that have left most recently. */
 static void save_disk_states(struct fl_member *m, const struct fl_member_info *members, unsigned n)
 {
     const struct fl_disk_state *kept = fl_store_disk_states(m->store);
@@ -143,8 +163,12 @@ static void save_disk_states(struct fl_member *m, const struct fl_member_info *m
     for (unsigned i = 0; i < n; i++) {
         if (members[i].id != m->server)
             now[i] = fl_gossip_disk_state(&m->gossip, members[i].id);
-        is_due = is_due || now[i].start != kept[i].start || now[i].term != kept[i].term;
+        is_due = is_due || now[i].start != kept[i].start || now[i].starts != kept[i].starts ||
+                 now[i].term != kept[i].term;
     }
+    for (unsigned i = 0, n_used = n; i < FL_DISK_STATES_MAX && n_used < FL_DISK_STATES_MAX; i++)
+        if (has_left(m, &kept[i]))
+            now[n_used++] = kept[i];
     if (!is_due || memcmp(now, kept, sizeof now) == 0)
         return;
     m->keep_due_ms = m->now_ms + KEEP_EVERY_MS;

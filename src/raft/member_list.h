@@ -5,9 +5,7 @@
 
 #include "net/handshake.h"
 #include "raft/engine.h"
-
-/* The maximum number of servers in a cluster. */
-#define FL_MEMBERS_MAX 16
+#include "raft/message.h"
 
 struct fl_member_list {
     unsigned n;

@@ -192,6 +192,15 @@ static bool is_position(uint64_t index, uint64_t term, uint64_t term_max)
     return (index == 0) == (term == 0) && term <= term_max && index < INT64_MAX;
 }
 
+static int check_members(const void *data, size_t len)
+{
+    struct fl_reader r = fl_reader_from(data, len);
+
+    (void)fl_reader_u8(&r);
+    return fl_reader_u64(&r) > FL_MEMBERS_MAX ? FL_E_MALFORMED
+                                              : fl_raft_configuration_check(data, len);
+}
+
 static int check_append(const struct fl_raft_message *m)
 {
     uint64_t term = m->log_term;
@@ -205,8 +214,7 @@ static int check_append(const struct fl_raft_message *m)
             return FL_E_MALFORMED;
         if (entry->type < FL_ENTRY_COMMAND || entry->type > FL_ENTRY_CHANGE)
             return FL_E_MALFORMED;
-        if (entry->type == FL_ENTRY_CHANGE &&
-            fl_raft_configuration_check(entry->data, entry->len) < 0)
+        if (entry->type == FL_ENTRY_CHANGE && check_members(entry->data, entry->len) < 0)
             return FL_E_MALFORMED;
         term = entry->term;
     }
@@ -220,7 +228,7 @@ static int check_snapshot(const struct fl_raft_message *m)
     if (s == NULL || s->index == 0 || !is_position(s->index, s->term, m->term) ||
         s->configuration_index == 0 || s->configuration_index > s->index)
         return FL_E_MALFORMED;
-    return fl_raft_configuration_check(s->configuration, s->configuration_len);
+    return check_members(s->configuration, s->configuration_len);
 }
 
 int fl_raft_message_check(const struct fl_raft_message *m)

@@ -17,7 +17,9 @@
 #define FL_RAFT_APPEND_BYTES_MAX (1024 * 1024)
 /* The largest entry that the decoder accepts. */
 #define FL_RAFT_ENTRY_BYTES_MAX (16 * 1024 * 1024)
-/* Limits for a configuration: servers, and encoded bytes. */
+/* The maximum number of servers in a cluster, and so in a configuration from a peer. */
+#define FL_MEMBERS_MAX 16
+/* Limits for a stored configuration: servers, and encoded bytes. */
 #define FL_RAFT_SERVERS_MAX             32
 #define FL_RAFT_CONFIGURATION_BYTES_MAX (64 * 1024)
 

@@ -37,7 +37,8 @@
     X(VOTE_WRITE, "20", "a vote counts, and is answered, only when it is durable")                 \
     X(RETRY_PRE_VOTE, "21", "a candidate whose time runs out returns to the pre-vote")             \
     X(SLOW_VOTE, "22", "a vote counts however late, and its writer joins no new election")         \
-    X(SEND_ONCE, "23", "a server gets each entry once, until it rejects an append")
+    X(SEND_ONCE, "23", "a server gets each entry once, until it rejects an append")                \
+    X(OTHER_HISTORY, "24", "entries and snapshots that contradict committed entries are refused")
 
 enum fl_rule {
 #define X(name, number, sentence) FL_RULE_##name,

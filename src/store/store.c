@@ -86,6 +86,7 @@ struct fl_store {
     struct fl_vote
         queued_vote; /* only the owner changes it, so the owner reads it without the mutex */
     uint64_t durable_term, durable_voted_for;
+    struct fl_starts durable_starts;
     bool is_stopping, is_resetting;
     atomic_bool is_full;
     atomic_uint votes_done; /* jobs that the owner has not fetched yet */
@@ -312,7 +313,7 @@ static void discard_snapshot(struct fl_store *store, uint64_t index)
                 store->files.directory, name, fl_error_text(r));
 }
 
-/* Writes the newest vote and disk states, so later jobs may find nothing left to do. */
+/* Writes the newest vote, starts and disk states, so later jobs may find nothing left to do. */
 static void write_vote(struct fl_store *store)
 {
     struct fl_vote *written = &store->vote.vote, wanted;
@@ -321,13 +322,16 @@ static void write_vote(struct fl_store *store)
     wanted = store->queued_vote;
     pthread_mutex_unlock(&store->mutex);
     if (wanted.term == written->term && wanted.voted_for == written->voted_for &&
+        wanted.starts.n == written->starts.n &&
         memcmp(wanted.disk_states, written->disk_states, sizeof wanted.disk_states) == 0)
         return;
+    written->starts = wanted.starts;
     memcpy(written->disk_states, wanted.disk_states, sizeof wanted.disk_states);
     fl_vote_file__set(&store->files, &store->vote, wanted.term, wanted.voted_for);
     pthread_mutex_lock(&store->mutex);
     store->durable_term = wanted.term;
     store->durable_voted_for = wanted.voted_for;
+    store->durable_starts = wanted.starts;
     pthread_cond_signal(&store->done);
     pthread_mutex_unlock(&store->mutex);
 }
@@ -724,6 +728,7 @@ static int recover_store(struct opening *o, uint64_t start)
     store->queued_vote = store->vote.vote;
     store->durable_term = store->vote.vote.term;
     store->durable_voted_for = store->vote.vote.voted_for;
+    store->durable_starts = store->vote.vote.starts;
     return 0;
 }
 
@@ -950,9 +955,25 @@ const struct fl_disk_state *fl_store_disk_states(const struct fl_store *store)
     return store->queued_vote.disk_states;
 }
 
-const struct fl_starts *fl_store_starts(const struct fl_store *store)
+void fl_store_repeat_start(struct fl_store *store)
 {
-    return &store->queued_vote.starts;
+    struct fl_starts *starts = &store->queued_vote.starts;
+    uint64_t start = fl_starts_last(starts);
+
+    pthread_mutex_lock(&store->mutex);
+    starts->ids[++starts->n % FL_STARTS_KEPT] = start;
+    pthread_mutex_unlock(&store->mutex);
+    push_job(store, (struct job){.type = JOB_VOTE});
+}
+
+struct fl_starts fl_store_starts(struct fl_store *store)
+{
+    struct fl_starts starts;
+
+    pthread_mutex_lock(&store->mutex);
+    starts = store->durable_starts;
+    pthread_mutex_unlock(&store->mutex);
+    return starts;
 }
 
 void fl_store_queue_vote(struct fl_store *store, uint64_t term, uint64_t voted_for)

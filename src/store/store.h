@@ -115,7 +115,10 @@ void fl_store_queue_probe(struct fl_store *store);
 /* How many queued votes, disk states and probes were written since the last call. */
 unsigned fl_store_complete_votes(struct fl_store *store);
 const struct fl_disk_state *fl_store_disk_states(const struct fl_store *store);
-const struct fl_starts *fl_store_starts(const struct fl_store *store);
+/* Counts the present start once more, with the same ID. Queues the write, like disk states. */
+void fl_store_repeat_start(struct fl_store *store);
+/* Only those that are durable. */
+struct fl_starts fl_store_starts(struct fl_store *store);
 
 /* Takes `append`; queues its truncation and its entries. */
 void fl_store_append(struct fl_store *store, struct fl_append *append);

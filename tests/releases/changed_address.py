@@ -101,7 +101,7 @@ class OnlyVoter(TwoHosts):
 
     def test_it_grows_after_a_failed_addition_has_left_a_standby(self) -> None:
         self.fail_to_add()
-        wait_for(lambda: "not acknowledged anything" in self.tool("status", code=None).stdout, "the cause")
+        wait_for(lambda: "at its recorded address 127.0.0.1:3401" in self.tool("status", code=None).stdout, "the cause")
         self.start(1, [peer(1)])
         self.add(2)
         self.start(3, [peer(1), peer(2), peer(3)])

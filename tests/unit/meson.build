@@ -77,7 +77,8 @@ told_tests = [
     ['node', ['node_fast', 'node_leases', 'node_quotas', 'node_rights', 'node_stories'], ['node/node_rig.c'], [node_bugs_dep]],
     ['node', ['node_traffic'], [], [node_bugs_dep]],
     ['raft', ['raft_engine'], ['raft/engine_rig.c'], [engine_bugs_dep]],
-    ['raft', ['raft_rules'], ['raft/engine_rig.c', 'raft/raft_rules_change.c', 'raft/raft_rules_election.c', 'raft/raft_rules_log.c', 'raft/raft_rules_snapshot.c'],
+    ['raft', ['raft_rules'], ['raft/engine_rig.c', 'raft/raft_rules_change.c', 'raft/raft_rules_election.c', 'raft/raft_rules_log.c', 'raft/raft_rules_snapshot.c',
+        'raft/raft_other_history.c'],
         [engine_bugs_dep]],
 ]
 # The same as programs of their own, since what ships is tested too.

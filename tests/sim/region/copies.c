@@ -15,7 +15,6 @@ struct story {
     struct region *region;
     struct mem_disk *image; /* owned until it is restored */
     bool has_standby;       /* in the image */
-    bool is_live;           /* the first node has not started since the image was taken */
     unsigned real, removed; /* as a bit for each ID */
     unsigned copies;        /* the first node, and those that were added to the copy */
 };
@@ -61,6 +60,7 @@ static void take_image(struct story *s)
 {
     struct region *g = s->region;
     struct replica *first = await_leader(g);
+    bool is_live = timeline_one_in(g->time, 2);
 
     s->has_standby = timeline_one_in(g->time, 3);
     if (s->has_standby) {
@@ -68,10 +68,9 @@ static void take_image(struct story *s)
         s->real |= 1u << STANDBY;
         region_run(g, CHANGE_US);
     }
-    s->is_live = timeline_one_in(g->time, 2);
-    region_enter(g, s->is_live ? "the running node is imaged" : "the stopped node is imaged");
+    region_enter(g, is_live ? "the running node is imaged" : "the stopped node is imaged");
     s->image = mem_disk_kill(first->disk);
-    if (!s->is_live)
+    if (!is_live)
         restart(g, first);
 }
 
@@ -101,6 +100,28 @@ static void replace_absent_voter(struct story *s)
     s->real &= ~(1u << id);
     s->removed |= 1u << id;
     region_run(g, CHANGE_US);
+}
+
+/* The members then expect another directory at the first node's address. */
+static void renew_first_node(struct region *g)
+{
+    struct replica *first = &g->replicas[FIRST];
+
+    region_enter(g, "the first node is replaced");
+    replica_crash(first, true);
+    replica_renew(first);
+    first->is_joiner = true;
+    replica_start(first);
+    region_run(g, 2 * CHANGE_US);
+}
+
+/* The new voter never meets the real first node. */
+static void grow_without_first_node(struct story *s)
+{
+    region_enter(s->region, "the first node is lost, and the cluster grows");
+    replica_crash(&s->region->replicas[FIRST], true);
+    add_voter(s);
+    region_run(s->region, CHANGE_US);
 }
 
 /* --- The copy. Its history has a checker of its own, and no client reaches it. --- */
@@ -146,6 +167,13 @@ static void move_to(struct region *g, struct replica *copy, unsigned port)
     restart(g, copy);
 }
 
+/* A real member cannot tell a voter that was added to the copy from one that joined while it was
+ * away. So a copy that knows a real member does not grow (docs/operations/cluster.md). */
+static bool may_grow(const struct story *s, const struct replica *copy)
+{
+    return !s->has_standby && copy->port == 1 && __builtin_popcount(s->copies) < FL_VOTERS_MIN;
+}
+
 static void add_to_copy(struct story *s, struct replica *copy)
 {
     struct replica *added = new_node(s->region);
@@ -170,7 +198,7 @@ static void give_order(struct story *s, struct replica *copy)
     } else if (kind == 8 && s->has_standby) {
         timeline_tell(g->time, "the copy removes its standby");
         (void)replica_remove(copy, STANDBY);
-    } else if (kind == 9 && copy->port == 1 && __builtin_popcount(s->copies) < FL_VOTERS_MIN) {
+    } else if (kind >= 8 && may_grow(s, copy)) {
         add_to_copy(s, copy);
     }
     region_run(g, S);
@@ -211,14 +239,6 @@ static bool serves(const struct replica *r)
     return replica_is_up(r) && !fl_member_is_removed(r->member);
 }
 
-/* The limits in docs/operations/cluster.md, "Copies and mix-ups". */
-static bool may_run_on(const struct story *s)
-{
-    int voters = __builtin_popcount(s->copies);
-
-    return voters >= FL_VOTERS_MIN || (voters > 1 && s->is_live);
-}
-
 static void meet(struct story *s)
 {
     struct region *g = s->region;
@@ -238,7 +258,8 @@ static void meet(struct story *s)
         if (is_in(s->removed, id) && serves(&g->replicas[id]))
             timeline_fail(g->time, "R10: node %u does not learn that it was removed", id);
     }
-    if (serves(&g->replicas[FIRST]) && !may_run_on(s))
+    /* Three voters would go on without it, so only the operator can end them. */
+    if (serves(&g->replicas[FIRST]) && __builtin_popcount(s->copies) < FL_VOTERS_MIN)
         timeline_fail(g->time, "R10: an old copy runs on beside the cluster");
 }
 
@@ -269,6 +290,7 @@ static struct region_options draw(struct timeline *t)
                                 .delay_us = any.delay_us};
     o.replica.voters = 1;
     o.replica.pending_max = 0;
+    o.replica.auto_replace_ms = 2000;
     o.replica.trailing += 1000;
     o.app.term_one_in = 0;
     o.app.think_ms_max = 4000; /* a short log, which the copy can outgrow */
@@ -295,6 +317,10 @@ void copies_play(struct world *world)
     grow(&story, snapshot_every);
     if (timeline_one_in(g->time, 3))
         replace_absent_voter(&story);
+    if (timeline_one_in(g->time, 4))
+        renew_first_node(g);
+    else if (timeline_one_in(g->time, 3))
+        grow_without_first_node(&story);
     restore_image(&story);
     meet(&story);
     stop_strangers(&story);

@@ -79,7 +79,7 @@ endforeach
 test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 2400)
 # Those of operators, zones and fast locks that no story has, and that the first seeds find.
 foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS', 'FAILOVER_ONE_AT_A_TIME',
-        'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT', 'LOSS_']
+        'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT', 'LOSS_', 'MEMBER_COPY_']
     test('fencelock_sim_' + prefix.to_lower().strip('_'), fencelock_sim, args: ['--bugs', prefix], suite: 'bugs', timeout: 600)
 endforeach
 

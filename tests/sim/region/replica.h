@@ -126,6 +126,7 @@ struct replica {
         uint64_t guest;           /* the server whose handshake arrived; 0: none */
         uint64_t greeting;        /* number of its last handshake */
         uint64_t asked;           /* number of our last handshake: only its answer counts */
+        uint64_t inquiry_ends_us; /* of an inquiry to it; 0: none has begun */
         struct replica_transfer { /* a snapshot transfer to it */
             struct replica *from;
             uint64_t to;

@@ -75,8 +75,9 @@ TEST_WITH(a_leader_counts_only_with_a_majority, struct rig *rig)
     expect_verdict(rig,
                    "warning; 3 of 5 voters: the next failure stops locks; NODE_DOWN; NODE_DOWN");
     rig->members[2]->reachable = false;
-    expect_verdict(rig,
-                   "critical; no leader: no locks are granted; NO_LEADER; NODE_DOWN; NODE_DOWN");
+    expect_verdict(
+        rig,
+        "critical; no leader: no locks are granted; NO_LEADER; NODE_CUT_OFF; NODE_DOWN; NODE_DOWN");
 }
 
 TEST_WITH(standbys_and_nodes_without_the_leader_add_no_vote, struct rig *rig)
@@ -287,6 +288,40 @@ TEST_WITH(a_leader_that_only_this_gateway_misses_may_still_grant, struct rig *ri
     assert_null(strstr(first_step(rig), "restore"));
     stop_node(rig, 1);
     expect_verdict(rig, "critical; no leader: no locks are granted; NO_LEADER; NODE_DOWN");
+}
+
+static void expect_address_and_no_disk(struct rig *rig, size_t i, const char *address)
+{
+    Fencelock__V1__StatusResponse status = {.nodes = rig->nodes, .n_nodes = NODES};
+    const Fencelock__V1__Verdict *verdict = fl_verdict_of(&rig->arena, &status, &rig->facts);
+
+    assert_true(i < verdict->n_problems);
+    assert_non_null(strstr(verdict->problems[i]->text, address));
+    assert_null(strstr(verdict->problems[i]->text, "data"));
+    assert_null(strstr(verdict->problems[i]->next_step, "disk"));
+}
+
+TEST_WITH(a_member_that_is_not_at_its_recorded_address_is_named_with_it, struct rig *rig)
+{
+    rig->members[4]->address = "old:3363";
+    rig->members[4]->reachable = false;
+    expect_address_and_no_disk(rig, 0, "old:3363");
+    rig->nodes[0]->role = "candidate";
+    expect_address_and_no_disk(rig, 1, "old:3363");
+}
+
+TEST_WITH(a_node_that_cannot_reach_the_leader_does_not_lag_because_of_its_disk, struct rig *rig)
+{
+    Fencelock__V1__StatusResponse__Member leader = *rig->members[0], *rows[] = {&leader};
+
+    rig->members[0]->address = "old:3363";
+    rig->members[4]->role = "standby";
+    rig->members[4]->lagging = true;
+    rig->members[4]->match_index = 7;
+    leader.reachable = false;
+    rig->nodes[4]->members = rows;
+    rig->nodes[4]->n_members = 1;
+    expect_address_and_no_disk(rig, 0, "old:3363");
 }
 
 #define CUT_OFF "critical; this endpoint cannot reach a leader: other nodes may still grant locks; "

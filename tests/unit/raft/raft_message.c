@@ -47,6 +47,28 @@ static int check_append_of(uint8_t type, const void *data, uint32_t len, uint64_
     return r;
 }
 
+static int check_change_to(unsigned n_servers)
+{
+    struct fl_buf members = FL_BUF_INIT;
+    int r;
+
+    fl_buf_put_u8(&members, 1);
+    fl_buf_put_u64(&members, n_servers);
+    for (unsigned id = 1; id <= n_servers; id++) {
+        fl_buf_put_u64(&members, id);
+        fl_buf_put(&members, (const uint8_t[]){(uint8_t)('A' + id), 0, 1}, 3); /* address, role */
+    }
+    r = check_append_of(FL_ENTRY_CHANGE, members.data, (uint32_t)members.len, 2);
+    fl_buf_deinit(&members);
+    return r;
+}
+
+TEST(a_peer_cannot_send_more_members_than_a_node_has_room_for)
+{
+    assert_int_equal(check_change_to(FL_MEMBERS_MAX), FL_OK);
+    assert_int_equal(check_change_to(FL_MEMBERS_MAX + 1), FL_E_MALFORMED);
+}
+
 /* In the log, such an entry would stop the node at each start. */
 TEST(append_that_would_damage_the_log_is_refused)
 {

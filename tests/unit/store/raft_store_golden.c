@@ -242,7 +242,7 @@ TEST(golden_files_are_read)
     assert_int_equal(found.term, 2);
     assert_int_equal(found.voted_for, 3);
     assert_memory_equal(fl_store_disk_states(store), disk_states, sizeof disk_states);
-    assert_true(fl_starts_have(fl_store_starts(store), 1, w.config.start));
+    assert_int_equal(fl_store_starts(store).ids[1], w.config.start);
     assert_int_equal(found.start_index, 1);
     assert_int_equal(found.n, 3);
     assert_int_equal(found.entries[0]->type, FL_ENTRY_CHANGE);
