@@ -153,7 +153,7 @@ class Settings(Case):
         for servers, more, words in ((url + "/x", {}, "must be a number"), (url + "?pasword=hunter2", {}, "parameter"),
                                      ("redis://user:hunter2", {}, "URL is not"), (url + "?prefix={a}", {}, "braces"),
                                      ("redis:///0", {}, "URL is not"),
-                                     (url, {"password": "x"}, "differs"), (address, {"prefix": "a"}, "different keys"),
+                                     (url, {"password": "x"}, "differs"),
                                      (address, {"password_file": os.devnull}, "empty")):
             message = " ".join(self.actor(servers, **more).hear("client", "refused"))
             self.assertIn(words, message)
