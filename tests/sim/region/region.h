@@ -36,8 +36,8 @@ struct region {
     struct checker *checker;
     struct net *net;
     struct fence *fence;
-    char letter[2];      /* in the names of its processes */
-    struct truth *truth; /* of the newest cluster on its machines */
+    char letter[2];       /* in the names of its processes */
+    struct truth *truth;  /* of the newest cluster on its machines */
     struct truth *copied; /* of an old copy of that cluster (copies.h); or NULL */
     struct region_options options;
     struct replica replicas[REPLICAS_MAX + 1]; /* [0] is not used */

@@ -24,7 +24,7 @@ static const char *const fault_names[] = {
 _Static_assert(CHECKER_HOLD_STATES == FL_HOLD_ENDED + 1, "the checker counts each state");
 
 const char *const plot_names[PLOTS] = {"faults", "operator", "placement", "succession",
-                                       "fast",   "liveness", "zones", "copies"};
+                                       "fast",   "liveness", "zones",     "copies"};
 
 enum plot seed_plot(uint64_t seed)
 {
@@ -51,7 +51,8 @@ bool seed_draws_kinds(uint64_t seed)
     region_draw(&options, &time);
     timeline_deinit(&time);
     return options.app.term_one_in != 0 && seed_plot(seed) != PLOT_FAST &&
-           seed_plot(seed) != PLOT_LIVENESS && seed_plot(seed) != PLOT_ZONES && seed_plot(seed) != PLOT_COPIES;
+           seed_plot(seed) != PLOT_LIVENESS && seed_plot(seed) != PLOT_ZONES &&
+           seed_plot(seed) != PLOT_COPIES;
 }
 
 static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
