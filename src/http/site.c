@@ -27,6 +27,8 @@
 #define PREFIX  "/v1/"
 #define PACKAGE "/fencelock.v1."
 
+#define NOT_CACHED "Cache-Control: no-store\r\n"
+
 /* A node publishes figures five times a second. Older ones mean that its event loop hangs. */
 #define FIGURES_AGE_MS_MAX 5000
 
@@ -111,7 +113,7 @@ static void reply_document(struct fl_http_exchange *x, unsigned http_status, jso
 /* Takes `document`. */
 static void reply_json(struct fl_http_exchange *x, json_t *document)
 {
-    reply_document(x, 200, document, "Cache-Control: no-store\r\n");
+    reply_document(x, 200, document, NOT_CACHED);
 }
 
 static json_t *error_of(unsigned http_status, const char *code, const char *reason,
@@ -262,6 +264,15 @@ struct api_call {
     struct fl_unary *unary;
 };
 
+/* In gRPC, a busy lock is a normal response. HTTP clients such as `curl -f` look only at the
+ * status, and would start their work without the lock. */
+static unsigned http_status_of_response(const ProtobufCMessage *response)
+{
+    bool is_acquire = response->descriptor == &fencelock__v1__acquire_response__descriptor;
+
+    return is_acquire && !((const Fencelock__V1__AcquireResponse *)response)->granted ? 409 : 200;
+}
+
 static enum fl_unary_end api_on_reply(void *ctx, struct fl_str bytes, bool is_grant)
 {
     struct api_call *call = ctx;
@@ -270,7 +281,8 @@ static enum fl_unary_end api_on_reply(void *ctx, struct fl_str bytes, bool is_gr
     bool is_unsent = is_grant && fl_http_close_if_disconnected(call->x);
 
     if (response != NULL)
-        reply_json(call->x, fl_json_from_message(response));
+        reply_document(call->x, http_status_of_response(response), fl_json_from_message(response),
+                       NOT_CACHED);
     else
         reply_http_error(call->x, 500, "INTERNAL", "the cluster sent an invalid response", NULL);
     protobuf_c_message_free_unpacked(response, NULL);

@@ -18,7 +18,7 @@ async function call(origin, name, body) {
   const headers = { "Content-Type": "application/json", ...(secret ? { Authorization: `Bearer ${secret}` } : {}) };
   const response = await fetch(`${origin}/v1/${name}`, { method: "POST", headers, body: JSON.stringify(body) });
   const document = await response.json();
-  assert.equal(response.status, 200, JSON.stringify(document));
+  assert.equal(response.status, document.granted === false ? 409 : 200, JSON.stringify(document));
   return document;
 }
 

@@ -19,8 +19,9 @@ class Client {
   async call(method, body) {
     const response = await fetch(`${this.origin}/v1/LockService/${method}`,
       { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), signal: this.signal });
-    assert.equal(response.status, 200);
-    return response.json();
+    const document = await response.json();
+    assert.equal(response.status, document.granted === false ? 409 : 200);
+    return document;
   }
 
   acquire(name, wait_ms = 0) {

@@ -72,7 +72,33 @@ class Http(unittest.TestCase):
         self.follow(os.path.join("docs", "reference", "http-api.md"), 7)
 
     def test_the_guide_takes_keeps_and_releases_a_lock_with_curl(self):
-        self.follow("docs/guide/curl.md", 13)
+        self.follow("docs/guide/curl.md", 11)
+
+    def test_the_guides_recipes_do_no_work_without_their_locks(self):
+        with Bed(nodes=1, http=True) as bed, open(os.path.join(ROOT, "docs/guide/curl.md")) as page:
+            script = "\n".join(command for command, _ in transcript(page.read()))
+            script = script.replace("127.0.0.1:3364", bed.http[1])
+            bed.leader()
+            for name in "backup/orders", "deploy/shop":
+                call_http(bed.http[1], "LockService/Acquire", name=name, lease_ms=600000)
+            done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, timeout=PATIENCE)
+        self.assertNotIn("start the", done.stdout)
+        self.assertEqual(done.stderr.count("returned error: 409"), 2, done.stderr)
+
+    def test_an_acquire_that_is_not_granted_has_the_status_409_and_names_the_holder(self):
+        def acquire(**fields):
+            return self.ask("POST", "/v1/LockService/Acquire", fields)
+
+        status, held, _ = acquire(name="conflict", session_id=self.open("first"))
+        self.assertEqual((status, held["granted"]), (200, True))
+        session = {"session_id": self.open()}
+        for request in ({"name": "conflict", **session}, {"name": "conflict", "wait_ms": 20, **session},
+                        {"name": "conflict", "lease_ms": 60000},
+                        {"locks": [{"name": "conflict"}, {"name": "conflict/free"}], **session}):
+            status, busy, headers = acquire(**request)
+            self.assertEqual((status, busy["granted"], busy["cause"], busy["holder"]["client"]),
+                             (409, False, "TIMED_OUT", "first"), request)
+            self.assertEqual(headers["Cache-Control"], "no-store")
 
     def follow(self, path, steps_min):
         with open(os.path.join(ROOT, path)) as page:

@@ -20,7 +20,8 @@ class PlainText(unittest.TestCase):
 
     def hold(self, name, client="test", **more):
         session = call_http(self.bed.http[1], "LockService/OpenSession", client=client, ttl_ms=600000)["session_id"]
-        return call_http(self.bed.http[1], "LockService/Acquire", session_id=session, name=name, **more).get("token")
+        request = {"session_id": session, "name": name, **more}
+        return ask_http(self.bed.http[1], "/v1/LockService/Acquire", request).body["token"]
 
     def test_a_shell_reads_the_file_of_a_hold_as_data(self):
         for kind, options in ("lease", ["--lease=1h"]), ("session", []):
