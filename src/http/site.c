@@ -36,9 +36,8 @@ struct fl_site {
     struct fl_loop *loop;
     struct fl_gateway *gateway;
     struct fl_http_server *server;
-    bool has_warned_of_query[FL_REQ_LAST + 1]; /* by call */
-    const char *hosts;                         /* borrowed: fl_site_set_hosts() */
-    struct fl_tls_terms tls;                   /* tls.tls is NULL without TLS */
+    const char *hosts;       /* borrowed: fl_site_set_hosts() */
+    struct fl_tls_terms tls; /* tls.tls is NULL without TLS */
     struct fl_tls *peer_tls;
     bool wants_certs;
     char *version; /* owned */
@@ -322,10 +321,17 @@ static json_t *read_arguments(struct fl_http_exchange *x, bool is_open_session,
                               struct fl_outcome *outcome)
 {
     const struct fl_http_request *request = fl_http_request(x);
-    json_t *arguments = request->method == FL_HTTP_POST
-                            ? fl_json_parse(request->body, outcome)
-                            : fl_json_from_query(request->query, outcome);
+    bool is_post = request->method == FL_HTTP_POST;
+    json_t *arguments;
 
+    /* Unknown keys are refused too, as in a body: "?ttl=300" is meant to set the TTL. */
+    if (is_post && request->query.len != 0) {
+        fl_outcome_set_text(outcome, FL_REASON_BAD_ARGUMENT,
+                            "a POST cannot have a query string: put all fields in the JSON body");
+        return NULL;
+    }
+    arguments = is_post ? fl_json_parse(request->body, outcome)
+                        : fl_json_from_query(request->query, outcome);
     if (arguments != NULL && is_open_session)
         arguments = json_pack("{s:o}", "options", arguments);
     return arguments;
@@ -377,21 +383,6 @@ static void api_start(struct fl_site *site, struct fl_http_exchange *x,
     fl_http_on_gone(x, api_on_gone, call);
 }
 
-/* Not an error, because the query may be meant for a proxy or its log. */
-static void warn_of_ignored_query(struct fl_site *site, struct fl_http_exchange *x,
-                                  enum fl_request_type type)
-{
-    const struct fl_http_request *request = fl_http_request(x);
-
-    if (request->method != FL_HTTP_POST || request->query.len == 0 ||
-        site->has_warned_of_query[type])
-        return;
-    site->has_warned_of_query[type] = true;
-    fl_warn("gateway",
-            "ignoring the query string of POST %.*s from %s: put all fields in the JSON body",
-            FL_STR_ARGS(request->path), fl_http_peer(x));
-}
-
 #define REMOVED_TEXT "this node was removed from the cluster: use another node, and stop this one"
 
 /* A call would wait for a leader in vain, and use up the time that its client needs to renew its
@@ -421,7 +412,6 @@ static void serve_call(struct fl_site *site, struct fl_http_exchange *x, enum fl
 
     if (refuse_after_removal(site, x) || !authenticate(site, x, &caller))
         return;
-    warn_of_ignored_query(site, x, type);
     arguments = read_arguments(x, is_open_session, &outcome);
     fl_arena_init(&arena);
     if (arguments != NULL)

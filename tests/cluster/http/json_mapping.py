@@ -49,11 +49,14 @@ class Mapping(unittest.TestCase):
             time.sleep(3)  # longer than an idle connection lingers
             self.assertIn(b"n" * 400, base64.b64decode(json.load(response)["data"], validate=True))
 
-    def test_the_query_of_a_post_is_ignored_with_one_warning(self):
-        for _ in range(2):
-            self.assertEqual(self.ask("LockService/Describe?name=query", '{"name": "body"}')["name"], "body")
-        self.bed.nodes[1].process.await_log("ignoring the query string of POST /v1/LockService/Describe")
-        self.assertEqual(self.bed.log(1).count("ignoring the query string"), 1)
+    def test_a_post_with_a_query_string_is_refused(self):
+        for query in "ttl_ms=300000", "ttl=300":
+            error = self.ask(f"LockService/OpenSession?{query}", "{}")["error"]
+            self.assertEqual((error["code"], error["reason"]), (400, "BAD_ARGUMENT"))
+            self.assertRegex(error["message"], "query string: put all fields in the JSON body")
+        for path in "LockService/OpenSession", "LockService/OpenSession?":
+            self.assertEqual(self.ask(path, '{"ttl_ms": 300000}')["ttl_ms"], 300000)
+        self.assertEqual(self.ask("LockService/Describe?name=query")["name"], "query")
 
     def test_lists(self):
         path = "AdminService/ListPlacedNames"
