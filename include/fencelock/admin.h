@@ -172,6 +172,9 @@ FL_API uint32_t fl_placement_longest_ttl_ms(const struct fl_placement_info *info
 FL_API uint64_t fl_placement_grants(const struct fl_placement_info *info);
 /* As fl_placement_longest_ttl_ms(), but leases do not count. */
 FL_API uint32_t fl_placement_longest_session_ms(const struct fl_placement_info *info);
+/* The longest lease that the cluster allows; 0: not known. A restored cluster reports at least the
+ * limit of its backup until the placement table lists it. */
+FL_API uint32_t fl_placement_lease_max_ms(const struct fl_placement_info *info);
 /* The ID of the cluster whose backup this one began with; empty: none known. Borrowed from `info`.
  */
 FL_API const char *fl_placement_restored_from(const struct fl_placement_info *info);

@@ -67,7 +67,7 @@ static struct fl_restore describe_node(const struct fl_options *o, const char *b
         .is_old_stopped = o->old_cluster_stopped,
         .needs_table = o->require_placement,
         .has_redis = o->redis != NULL,
-        .lease_max_ms = o->quotas.lease_max_ms < FL_TERMS_LEASE_MS_MAX ? o->quotas.lease_max_ms : 0,
+        .lease_max_ms = o->quotas.lease_max_ms,
     };
 }
 

@@ -61,7 +61,6 @@ int fl_old_ttl_wait_ms(struct fl_old_ttl vouched, struct fl_old_locks known, cha
              vouched.is_given && ms == vouched.ms && !vouched.have_leases_ended
                  ? ""
                  : " This is the longest TTL on record, but the record may be incomplete. "
-                   "Interrupt if clients had a longer TTL, and repeat with --old-ttl TIME. If "
-                   "clients held leases, stop those clients first.");
+                   "Interrupt if clients had a longer TTL, and repeat with --old-ttl TIME.");
     return (int)ms;
 }

@@ -17,13 +17,13 @@ struct fl_old_ttl {
     uint32_t ms;
 };
 
-/* What the records say about the old cluster's locks. A field is 0 if nothing is known. */
+/* What the records say about the old cluster's locks. */
 struct fl_old_locks {
-    uint32_t longest_ms; /* the longest TTL or lease on record */
+    uint32_t longest_ms; /* the longest TTL or lease on record, or 0 */
     /* The longest session TTL on record. Release 0.2.0 records only the sessions that are open. */
     uint32_t session_ms;
-    /* The setting lease_max. An operator who limits leases probably uses them, even if the backup
-     * has none. */
+    /* The longest lease that the old cluster allowed. It counts even if no lease is on record,
+     * because the first one may have begun after the backup. */
     uint32_t lease_max_ms;
 };
 

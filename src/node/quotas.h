@@ -17,7 +17,7 @@
 struct fl_quotas {
     uint32_t client_sessions, client_holds, client_waits;
     uint32_t name_waits;   /* maximum length of a queue */
-    uint32_t lease_max_ms; /* the leader writes it into the state, which checks it */
+    uint32_t lease_max_ms; /* the leader writes it into the state, which checks it; 0: not set */
     struct fl_quota_prefix {
         char prefix[FL_USAGE_PREFIX_BYTES_MAX + 1];
         uint32_t holds, waits;

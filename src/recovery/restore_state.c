@@ -65,6 +65,8 @@ static bool may_be_mistaken(const struct fl_restore *restore,
            had_address(source, restore->address) || restore->has_default_name;
 }
 
+static void record_lease_max(const struct fl_restore *restore, struct fl_restore_source *source);
+
 int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_source *source,
                        char *why)
 {
@@ -88,26 +90,45 @@ int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_sourc
         fl_machine_detach(source->machine);
     else
         fl_machine_add_predecessor(source->machine, source->instance);
+    record_lease_max(restore, source);
     source->term = fl_restore_term(source->term);
     fl_restore_state(source->machine, source->index + FL_RESTORE_INDEX_JUMP, source->term, floor);
     return FL_OK;
+}
+
+/* A test copy takes over no locks. With a table, nothing is granted before `placement replace`,
+ * which waits, but cannot know what damaged records have granted. */
+static bool must_outwait_holders(const struct fl_restore *restore,
+                                 const struct fl_restore_source *source)
+{
+    if (fl_restore_is_copy(restore, source) && !may_be_mistaken(restore, source))
+        return false;
+    return fl_machine_placement(source->machine) == NULL || source->is_salvaged;
+}
+
+/* The longest lease that the old cluster may have granted. The restore's own setting can only raise
+ * the limit on record, because the old cluster may never have used that setting. */
+static uint32_t old_lease_max_ms(const struct fl_restore *restore,
+                                 const struct fl_restore_source *source)
+{
+    uint32_t recorded_ms = fl_machine_lease_max_ms(source->machine);
+
+    /* The damaged records may have raised the limit. */
+    if (source->is_salvaged && restore->lease_max_ms == 0)
+        return FL_TERMS_LEASE_MS_MAX;
+    return restore->lease_max_ms > recorded_ms ? restore->lease_max_ms : recorded_ms;
 }
 
 int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore_source *source,
                        char *text)
 {
     struct fl_old_locks known = {.longest_ms = fl_machine_longest_ttl_ms(source->machine),
-                                 .session_ms = fl_machine_longest_session_ms(source->machine),
-                                 .lease_max_ms = restore->lease_max_ms};
+                                 .session_ms = fl_machine_longest_session_ms(source->machine)};
 
-    /* With a table, nothing is granted before `placement replace`, which waits. */
-    if (!restore->old_ttl.is_given &&
-        ((fl_restore_is_copy(restore, source) && !may_be_mistaken(restore, source)) ||
-         (fl_machine_placement(source->machine) != NULL && !source->is_salvaged)))
+    if (must_outwait_holders(restore, source))
+        known.lease_max_ms = old_lease_max_ms(restore, source);
+    else if (!restore->old_ttl.is_given)
         return 0;
-    /* The damaged records may have granted a lease, and `placement replace` cannot know that. */
-    if (source->is_salvaged && known.lease_max_ms == 0)
-        known.lease_max_ms = FL_TERMS_LEASE_MS_MAX;
     return fl_old_ttl_wait_ms(restore->old_ttl, known, text, WHY_BYTES);
 }
 
@@ -161,6 +182,17 @@ static void apply_one(struct entries *entries, const struct fl_command *command)
     fl_batch_add(&batch, command);
     apply(entries, &batch);
     fl_buf_deinit(&batch);
+}
+
+/* With a table, `placement replace` waits for the old leases, and learns their limit from the
+ * restored cluster. So the state must have a limit that the operator has raised for the restore. */
+static void record_lease_max(const struct fl_restore *restore, struct fl_restore_source *source)
+{
+    if (fl_machine_placement(source->machine) != NULL &&
+        restore->lease_max_ms > fl_machine_lease_max_ms(source->machine))
+        apply_one(&(struct entries){source->machine, source->index, source->term},
+                  &(struct fl_command){.type = FL_CMD_SET_LEASE_MAX,
+                                       .terms.lease_ms = restore->lease_max_ms});
 }
 
 /* Other clusters may grant some of its names by now. So it grants none until `fencelock placement

@@ -25,7 +25,7 @@ struct fl_restore {
     uint64_t now_ms;      /* wall clock */
     struct fl_old_ttl old_ttl;
     bool is_old_stopped;         /* --old-cluster-stopped */
-    uint32_t lease_max_ms;       /* if the operator has lowered it; else 0 */
+    uint32_t lease_max_ms;       /* if the operator has set it; else 0 */
     bool needs_table, has_redis; /* of the node's configuration, for the advice after a restore */
     /* Reads the backup's state; NULL: fl_machine_load(). */
     int (*load)(const uint64_t hash_key[2], fl_machine_source read, void *ctx,

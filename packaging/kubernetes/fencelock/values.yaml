@@ -102,7 +102,7 @@ backup:
 restore:
   cluster: "" # the ID of the cluster to replace. Once that is done, the value has no effect.
   file: "" # in the volume of the backups. Empty: the newest of that cluster.
-  options: [] # of `fencelock restore`, such as --old-ttl=5m
+  options: [] # of `fencelock restore`, such as [--leases-ended, --old-ttl=1m]
 
 # More options of fencelockd: docs/reference/configuration.md.
 config:

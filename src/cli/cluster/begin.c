@@ -53,8 +53,7 @@ const struct cli_command cli_restore = {
             "Creates a new cluster from the backup FILE, after the old cluster was lost. If\n"
             "FILE is \"-\", the backup is read from standard input. Follow these steps:\n"
             "  1. Stop all nodes of the old cluster, so that they cannot grant locks.\n"
-            "     Also stop the holders of leases: a lease that was acquired after the backup\n"
-            "     would be granted again.\n"
+            "     Also stop the holders of leases, and confirm that with --leases-ended.\n"
             "  2. Run this command on one machine. It writes the first node's data to DIR.\n"
             "  3. Start fencelockd with the same --dir, --cluster, --node-id and --peer.\n"
             "  4. Start the other nodes with that --cluster name and empty directories.\n"
@@ -84,10 +83,10 @@ const struct cli_command cli_restore = {
             "                             wait, which is safe only if all old lock holders\n"
             "                             have stopped\n"
             "  --leases-ended             confirm that no client still relies on a lease from\n"
-            "                             the old cluster. Needs --old-ttl. If the backup\n"
-            "                             shows that leases were used and you omit this\n"
-            "                             option, the restore waits for the time in\n"
-            "                             --lease-max, or fails if that time exceeds an hour\n"
+            "                             the old cluster. Use it with --old-ttl. Without\n"
+            "                             it, the restore waits for the old cluster's\n"
+            "                             lease_max (30 days by default), or fails if that\n"
+            "                             time exceeds an hour\n"
             "  --cluster NAME             name of the new cluster (default fencelock). Pass\n"
             "                             the old name to replace the old cluster. Any other\n"
             "                             name creates a copy for testing, without checking\n"
@@ -97,7 +96,8 @@ const struct cli_command cli_restore = {
             "\n"
             "Example:\n"
             "  fencelock restore backup.flb --cluster prod --node-id 1 \\\n"
-            "      --dir /var/lib/fencelock --peer 1=10.0.0.1:3363\n",
+            "      --dir /var/lib/fencelock --peer 1=10.0.0.1:3363 \\\n"
+            "      --leases-ended --old-ttl 10s\n",
     .run = restore,
 };
 

@@ -564,6 +564,11 @@ uint32_t fl_placement_longest_session_ms(const struct fl_placement_info *info)
     return info != NULL ? RESPONSE_OF(GetPlacement, info)->longest_session_ms : 0;
 }
 
+uint32_t fl_placement_lease_max_ms(const struct fl_placement_info *info)
+{
+    return info != NULL ? RESPONSE_OF(GetPlacement, info)->lease_max_ms : 0;
+}
+
 uint64_t fl_placement_grants(const struct fl_placement_info *info)
 {
     if (info == NULL)

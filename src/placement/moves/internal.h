@@ -36,7 +36,7 @@ struct cluster_state {
     struct fl_placement *table; /* the cluster's table, owned; NULL if it has none */
     uint64_t version;           /* the version of `table`, or 0 if there is none */
     uint64_t instance, restored_from, token, grants, version_min;
-    uint32_t longest_ttl_ms, longest_session_ms;
+    uint32_t longest_ttl_ms, longest_session_ms, lease_max_ms;
 };
 
 static inline const struct fl_placed_cluster *coordinator(const struct fl_placement *table)

@@ -10,8 +10,9 @@
  *
  * 1. It surveys the clusters, and refuses if a node of the lost cluster answers. An address that is
  *    silent proves nothing, so the operator must then confirm that the cluster has stopped.
- * 2. It waits for the longest known TTL, so that the old holders no longer trust their locks. Then
- *    it surveys again, in case a supervisor has restarted the old nodes.
+ * 2. It waits for the longest known TTL and the longest possible lease, so that the old holders no
+ *    longer trust their locks. Then it surveys again, in case a supervisor has restarted the old
+ *    nodes.
  * 3. It chooses a floor for tokens from the clock, which rises faster than any cluster can grant.
  *    The heir's tokens are therefore higher than the lost cluster's.
  * 4. It writes a table with the heirs and that floor, and copies it to all clusters.
@@ -32,6 +33,7 @@
 
 #include "base/assert.h"
 #include "base/error.h"
+#include "base/terms.h"
 #include "identity/token_line.h"
 #include "placement/moves/internal.h"
 
@@ -46,6 +48,8 @@ struct replacement {
     bool has_coordinator;
     /* For each cluster of the table, the cluster that answers in its place now. */
     struct fl_placed_cluster present[FL_PLACEMENT_CLUSTERS_MAX];
+    /* For each named cluster, the longest lease that the lost cluster may have granted. */
+    uint32_t lease_max_ms[FL_PLACEMENT_CLUSTERS_MAX];
     uint64_t token, version_min;   /* the highest values that any cluster has reported */
     struct fl_old_locks old_locks; /* the longest TTLs that any cluster has reported */
     uint64_t coordinator_version;
@@ -73,6 +77,17 @@ static void note_ttls(struct replacement *rep, const struct cluster_state *state
 
     known->longest_ms = (uint32_t)max_of(known->longest_ms, state->longest_ttl_ms);
     known->session_ms = (uint32_t)max_of(known->session_ms, state->longest_session_ms);
+}
+
+/* Only an heir that was restored from the lost cluster, with its table, knows that cluster's limit
+ * on leases. Any other heir reports its own setting. */
+static uint32_t lost_lease_max_ms(const struct fl_placed_cluster *lost,
+                                  const struct cluster_state *heir)
+{
+    bool is_known =
+        heir->restored_from == lost->instance && heir->table != NULL && heir->lease_max_ms != 0;
+
+    return is_known ? heir->lease_max_ms : FL_TERMS_LEASE_MS_MAX;
 }
 
 /* Refuses an heir that is really an old cluster, which was replaced earlier and is running again.
@@ -149,6 +164,7 @@ static int read_cluster(const struct driver *d, struct replacement *rep, unsigne
     }
     rep->token = max_of(rep->token, ret_state->token);
     note_ttls(rep, ret_state);
+    rep->lease_max_ms[i] = lost_lease_max_ms(&d->table->clusters[i], ret_state);
     rep->version_min = max_of(rep->version_min, ret_state->version_min);
     if (i == d->table->coordinator)
         rep->coordinator_version = ret_state->version;
@@ -282,6 +298,8 @@ static int prepare_heirs(struct driver *d, struct replacement *rep)
         if (!is_heir(d, rep, i))
             continue;
         n_heirs++;
+        rep->old_locks.lease_max_ms =
+            (uint32_t)max_of(rep->old_locks.lease_max_ms, rep->lease_max_ms[i]);
         r = check_protection(d, rep, i);
     }
     if (r < 0 || n_heirs == 0)

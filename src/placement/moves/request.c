@@ -71,7 +71,8 @@ int fl_driver__get(const struct driver *d, const struct fl_placed_cluster *clust
                                         .grants = copy.grants,
                                         .version_min = copy.version_min,
                                         .longest_ttl_ms = copy.longest_ttl_ms,
-                                        .longest_session_ms = copy.longest_session_ms};
+                                        .longest_session_ms = copy.longest_session_ms,
+                                        .lease_max_ms = copy.lease_max_ms};
     if (r == FL_OK && copy.table.len != 0) {
         r = fl_placement_parse(fl_buf_str(&copy.table), &ret_state->table, why);
         if (r < 0)

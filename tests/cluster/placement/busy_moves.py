@@ -338,7 +338,7 @@ class Replacements(Busy):
         before = state(heir, self.us)
         for arguments, number in (("apply edit", signal.SIGINT),
                                   ("replace eu eu-1:3362 --endpoints us-1:3362", signal.SIGTERM)):
-            command = self.begin(f"{arguments} --old-ttl 1h")
+            command = self.begin(f"{arguments} --leases-ended --old-ttl 1h")
             self.assertRegex(command.stdout.readline(), "(?i)waiting")
             for _ in range(10):  # this signal has a handler that returns, and must not end the wait either
                 command.send_signal(signal.SIGPIPE)

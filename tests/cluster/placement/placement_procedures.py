@@ -24,7 +24,7 @@ def section(title):
 
 
 def commands(title):
-    return re.findall(r"^ {4,}((?:fencelock|\$EDITOR) .*)", section(title), re.M)
+    return re.findall(r"^ {4,}((?:fencelock|\$EDITOR) .*)", section(title).replace("\\\n", ""), re.M)
 
 
 def token(bed, name):
@@ -180,7 +180,7 @@ class Procedures(Operator):
         self.assertGreater(token(ap, "us/job"), last)
         lasts = {name: self.lose_and_restore(name) for name in ("us", "eu")}
         self.refuse("replace eu eu-1:3362 --endpoints ap-1:3362", "If us is lost too", *self.beds.values())
-        self.do(f"{two} --old-ttl 0")
+        self.do(two)
         for name, last in lasts.items():
             self.assertGreater(token(ap, f"{name}/job"), last)
 
@@ -264,10 +264,44 @@ class Mistakes(Operator):
         before = state(eu)
         for line in (f"restore alone.flb --cluster bed --node-id 1 --dir new --peer 1=127.0.0.1:{us.peer_ports[1]}",
                      "placement replace us us-1:3362 --endpoints eu-1:3362"):
-            self.assert_waits(line, "Waiting 2400 s")
+            self.assert_waits(f"{line} --leases-ended", "Waiting 2400 s")
         self.assertEqual(state(eu), before)
         self.assertFalse((self.dir / "new").exists())
-        self.refuse("replace us us-1:3362 --old-ttl 2h", "2.0 hours", eu)
+        self.refuse("replace us us-1:3362 --leases-ended --old-ttl 2h", "2.0 hours", eu)
+
+    def restored(self, path, restore_options=(), node_options=()):
+        bed = self.beds["us"] = Bed(nodes=1)
+        self.addCleanup(bed.__exit__)
+        self.assertEqual(restore(bed, path, *restore_options).returncode, 0)
+        bed.start(1, *node_options)
+        bed.leader()
+        bed.lock(1).GetPlacement()
+        return bed
+
+    def test_replace_expects_a_lease_that_began_after_the_backup(self):
+        eu, us = self.start("eu"), self.start("us")
+        self.create()
+        path, _ = backup(us)
+        us.kill(1)
+        self.start("empty", "--lease-max", "1s")
+        self.refuse("replace us empty-1:3362", "leases for 720.0 hours", eu)
+        heir = self.restored(path, node_options=["--lease-max", "1s"])
+        self.refuse("replace us us-1:3362", "leases for 720.0 hours", eu)
+        self.do("fencelock placement replace us us-1:3362 --leases-ended --old-ttl 1s")
+        token(heir, "us/job")
+        self.assertEqual(error_of(lambda: heir.lock(1).Acquire(name="us/job", lease_ms=2000))[2], "lease_ms")
+
+    def test_replace_waits_for_the_recorded_lease_max_or_a_larger_setting(self):
+        self.start("eu")
+        us = self.start("us", "--lease-max", "20m")
+        self.create()
+        path, _ = backup(us)
+        us.kill(1)
+        lower, higher = ["--lease-max", "1m"], ["--lease-max", "30m"]
+        for of_restore, of_node, seconds in ([], [], 1200), (lower, lower, 1200), (higher, [], 1800), ([], higher, 1800):
+            heir = self.restored(path, of_restore, of_node)
+            self.assert_waits("placement replace us us-1:3362 --endpoints eu-1:3362", f"Waiting {seconds} s")
+            heir.kill(1)
 
     def assert_waits(self, line, *texts):
         with subprocess.Popen([os.path.abspath(TOOL), *self.localize(line).split()], cwd=self.dir, text=True,
@@ -285,7 +319,7 @@ class Mistakes(Operator):
         us.tool("run", "us/job", "--ttl", "40m", "--", "true")
         os.rename(backup(us)[0], self.dir / "alone.flb")
         us.kill(1)
-        restore = "restore alone.flb --node-id 1 --dir new --peer 1=127.0.0.1:"
+        restore = "restore alone.flb --leases-ended --node-id 1 --dir new --peer 1=127.0.0.1:"
         self.assert_waits(f"{restore}{us.grpc_ports[1]}", "Waiting 2400 s")
         self.assert_waits(f"{restore}{us.peer_ports[1]} --cluster bad", "Waiting 2400 s")
 
@@ -293,8 +327,8 @@ class Mistakes(Operator):
         self.start("eu"), self.start("us")
         self.create()
         self.lose_and_restore("eu"), self.lose_and_restore("us")
-        self.assert_waits("placement replace eu eu-1:3362 us us-1:3362 --endpoints eu-1:3362 --old-ttl 40m",
-                          "table comes from a backup", "Waiting 2400 s")
+        self.assert_waits("placement replace eu eu-1:3362 us us-1:3362 --endpoints eu-1:3362 --old-ttl 40m "
+                          "--leases-ended", "table comes from a backup", "Waiting 2400 s")
 
     def test_ended_leases_leave_the_wait_for_other_locks(self):
         eu, us = self.start("eu"), self.start("us")
@@ -320,7 +354,7 @@ class Mistakes(Operator):
         self.create()
         us.kill(1)
         replace = self.enterContext(eu.start_tool("placement", "replace", "us", new.endpoints(), "--old-ttl", "3s",
-                                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE))
+                                                  "--leases-ended", stdout=subprocess.PIPE, stderr=subprocess.PIPE))
         self.assertIn("Waiting", replace.stdout.readline())
         replace.send_signal(signal.SIGSTOP)
         us.start(1), us.leader()

@@ -108,7 +108,7 @@ class DamagedLogs(unittest.TestCase):
         source = data(bed, 1).with_suffix(".lost")
         before = max(source.glob("log-*")).read_bytes()
         self.assertRegex(run(DAEMON, "--check-backup", source).stdout, r"is damaged, but .* entry \d+")
-        said = follow(bed, 1, restore.replace("fencelock.flb", "/var/lib/fencelock.lost --old-ttl 0"))
+        said = follow(bed, 1, restore.replace("fencelock.flb", "/var/lib/fencelock.lost").replace("10s", "0"))
         self.assertRegex(said, "the end of the log is damaged.*stop their holders")
         self.assertNotIn("cannot", said)
         self.assertTrue(max(source.glob("log-*")).read_bytes() == before)
@@ -189,7 +189,7 @@ class DamagedLogs(unittest.TestCase):
         self.assertEqual(refused.returncode, 1)
         self.assertIn("--leases-ended", refused.stderr)
         bed.tool(*restore, "--check-config", "--leases-ended")
-        bed.tool(*restore, "--check-config", "--lease-max", "1m")
+        self.assertIn("720.0 hours", bed.tool(*restore, "--check-config", "--lease-max", "1m", check=False).stderr)
 
     def test_a_mount_point_is_restored_from_its_latest_files_in_each_incident(self):
         bed = self.enterContext(Bed(nodes=1))
@@ -199,7 +199,7 @@ class DamagedLogs(unittest.TestCase):
             token = lease(bed, name).token
             bed.kill(1)
             run("sh", "-c", move_files.replace("/var/lib/fencelock", str(data(bed, 1))))
-            follow(bed, 1, restore.replace("fencelock.flb", "/var/lib/fencelock/old --old-ttl 0"))
+            follow(bed, 1, restore.replace("fencelock.flb", "/var/lib/fencelock/old").replace("10s", "0"))
             self.assert_works(bed, [name], token)
 
 

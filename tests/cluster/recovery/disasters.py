@@ -6,7 +6,7 @@ import subprocess
 import time
 import unittest
 
-from rig import DAEMON, TOOL, Bed, Daemon, metrics, run, throw_away_node, tool, wait_for
+from rig import DAEMON, TOOL, Bed, Daemon, free_address, metrics, run, throw_away_node, tool, wait_for
 
 YEAR_2020_S = 1577836800
 
@@ -144,6 +144,33 @@ class Disasters(unittest.TestCase):
         self.assertIn("rely on their leases", tool(*trial, code=1).stderr)
         self.assertIn("can begin", tool(*trial, "--leases-ended", "--old-ttl", "10s").stdout)
         self.assertFalse(os.path.exists(f"{bed.dir}/new"))
+
+    def backup_before_a_lease(self, *options):
+        """The words that restore a backup which shows no lease, although its cluster has granted one since."""
+        bed = self.enterContext(Bed(nodes=1, options=options))
+        bed.tool("run", "job", "--ttl", "1s", "--", "true")
+        bed.tool("backup", f"{bed.dir}/backup.flb")
+        bed.tool("acquire", "deploy", "--lease", "3s", "--hold-session", f"{bed.dir}/deploy.lock")
+        bed.kill(1)
+        bed.wipe(1)
+        return bed, self.restore_words(bed, f"{bed.dir}/backup.flb")
+
+    def test_a_restore_expects_a_lease_that_began_after_the_backup(self):
+        bed, restore = self.backup_before_a_lease()
+        for options in [], ["--old-ttl", "1m"], ["--lease-max", "3s"]:
+            self.assertRegex(tool(*restore, *options, code=1).stderr, "leases for 720.0 hours.*--leases-ended")
+        self.assertFalse(os.path.exists(f"{bed.nodes[1].dir}/data"))
+        copy = tool("restore", restore[1], "--node-id", "1", "--dir", f"{bed.dir}/copy", "--cluster", "drill",
+                    "--peer", f"1={free_address()}")
+        self.assertNotIn("Waiting", copy.stdout)
+        self.assertIn("Waiting 1 s", tool(*restore, "--leases-ended", "--old-ttl", "1s").stdout)
+
+    def test_a_restore_waits_for_a_lease_max_that_was_lowered_in_time(self):
+        _, restore = self.backup_before_a_lease("--lease-max", "11s")
+        self.assertIn("can begin", tool(*restore, "--check-config").stdout)
+        self.assertIn("2.0 hours", tool(*restore, "--lease-max", "2h", code=1).stderr)
+        self.assertIn("720.0 hours", tool(*restore, "--lease-max", "30d", code=1).stderr)
+        self.assertIn("Waiting 11 s", tool(*restore, "--lease-max", "1s").stdout)
 
     def test_the_refusal_because_of_leases_prints_a_command_that_works(self):
         bed = self.enterContext(Bed(nodes=1))

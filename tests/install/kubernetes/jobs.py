@@ -279,6 +279,10 @@ class WithNodes(Release):
         self.assertIn(f"{of_successor.name} has another cluster ID", self.job("apply", *restore, code=FAILED))
         of_successor.unlink()
 
+        self.assertRegex(self.job("apply", *restore, code=FAILED), "(?s)--leases-ended.*no node was stopped")
+        self.assertEqual(self.changes(), [])
+
+        restore += "--restore-option=--leases-ended", "--restore-option=--old-ttl=10s"
         printed = self.assert_applied(*restore)
         self.assertIn(f"restoring {newest}", printed)
         self.assertRegex(printed, "removing the temporary node|remove node 6")

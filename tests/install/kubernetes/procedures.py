@@ -455,7 +455,9 @@ class Disasters(Release):
         [option] = set(re.findall(r"add --set-string (restore.cluster=\w+)", self.upgrade(code=1)))
         self.assert_no_cluster()
         self.assertEqual(self.holder.wait(PATIENCE), 76)
-        self.upgrade("--set-string", option)
+        self.assertIn("--leases-ended", self.upgrade("--set-string", option, code=1))
+        confirmed = "--set", "restore.options={--leases-ended,--old-ttl=10s}"
+        self.upgrade("--set-string", option, *confirmed)
         self.assertGreater(self.hold(), token)
         self.change(lambda: self.upgrade("--set-string", option))
         self.back_up()  # of the new cluster, so the old one's is no longer the newest
@@ -471,7 +473,7 @@ class Disasters(Release):
         self.assertEqual(list(self.kubelet.bind("data-fencelock-3").glob("previous-*/identity")), [])
         self.assertEqual(self.holder.wait(PATIENCE), 76)
         token = self.token
-        self.upgrade("--set-string", successor, restore={"file": max(backups.glob("*.flb")).name})
+        self.upgrade("--set-string", successor, *confirmed, restore={"file": max(backups.glob("*.flb")).name})
         self.assertGreater(self.hold(), token)
 
     def test_restore_over_a_cluster_that_has_data(self):

@@ -79,7 +79,8 @@ static int replace(const char *name, unsigned successor, unsigned asked)
     return tool_place(&desk,
                       (struct fl_placement_task){.endpoints = fl_str_from(at(asked)->endpoints),
                                                  .replacements = &named,
-                                                 .n_replacements = 1},
+                                                 .n_replacements = 1,
+                                                 .old_ttl.have_leases_ended = true},
                       why);
 }
 

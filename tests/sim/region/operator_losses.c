@@ -44,12 +44,12 @@ struct fl_old_ttl operator_vouch_for_holders(struct operator_desk *desk, uint32_
         world_note_false(desk->world, HOLDERS_HAVE_STOPPED);
         return (struct fl_old_ttl){.is_given = true};
     }
-    /* One lease puts the longest possible one on record, and no command waits for that. */
-    if (desk->options.region.lessees != 0)
-        return (struct fl_old_ttl){.is_given = true, .have_leases_ended = true, .ms = left_ms};
-    if (left_ms != 0 && (left_ms <= DEFAULT_WAIT_MS || left_ms <= on_record_ms))
-        return (struct fl_old_ttl){0};
-    return (struct fl_old_ttl){.is_given = true, .ms = left_ms};
+    /* No command waits for the longest possible lease. Once a lease is on record, the commands
+     * also need a TTL. */
+    if (desk->options.region.lessees == 0 && left_ms != 0 &&
+        (left_ms <= DEFAULT_WAIT_MS || left_ms <= on_record_ms))
+        return (struct fl_old_ttl){.have_leases_ended = true};
+    return (struct fl_old_ttl){.is_given = true, .have_leases_ended = true, .ms = left_ms};
 }
 
 /* Sets the clock of the operator's machine for the next command. */

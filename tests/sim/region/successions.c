@@ -557,6 +557,11 @@ static struct truth_backup *back_up(struct operator_desk *desk, unsigned region)
     return &desk->backups[desk->n_backups - 1];
 }
 
+/* Without --leases-ended, the default lease_max makes every restore refuse. */
+static const struct fl_old_ttl no_leases = {.have_leases_ended = true};
+static const struct fl_old_ttl whole_ttl = {
+    .is_given = true, .have_leases_ended = true, .ms = TTL_MS};
+
 /* Of region A, from before its first client. */
 static const struct truth_backup *first_backup(const struct operator_desk *desk)
 {
@@ -595,30 +600,32 @@ static void a_backup_is_restored_beside_its_cluster(struct operator_desk *desk)
 {
     const struct truth_backup *backup = first_backup(desk);
 
-    require(desk, !write_node(desk, B, backup, (struct fl_restore){.is_old_stopped = true}),
+    require(desk,
+            !write_node(desk, B, backup,
+                        (struct fl_restore){.old_ttl = no_leases, .is_old_stopped = true}),
             "ID7: a backup is restored while its cluster answers");
     require(desk, !region_may_convert(at(desk, B), "a1:2"),
             "ID7: a directory is converted while an old node answers");
     at(desk, A)->needs_tls = true;
-    require(desk, !write_node(desk, B, backup, (struct fl_restore){0}),
+    require(desk, !write_node(desk, B, backup, (struct fl_restore){.old_ttl = no_leases}),
             "ID8: a backup is restored while its cluster needs TLS");
     at(desk, A)->needs_tls = false;
     pause_region(desk, A, 2 * TTL_MS);
-    require(desk, !write_node(desk, B, backup, (struct fl_restore){0}),
+    require(desk, !write_node(desk, B, backup, (struct fl_restore){.old_ttl = no_leases}),
             "ID8: a backup is restored while its cluster hangs");
     require(desk, !region_may_convert(at(desk, B), "a1:2"),
             "ID8: a directory is converted while an old node hangs");
     operator_wait(desk, 2 * TTL_MS);
     crash(desk, A);
     timeline_in(desk->time, S, start_nodes_later, at(desk, A), 0);
-    require(desk, !write_node(desk, B, backup, (struct fl_restore){0}),
+    require(desk, !write_node(desk, B, backup, (struct fl_restore){.old_ttl = no_leases}),
             "ID7: a backup is restored although its cluster has started again");
 }
 
 static void a_backup_is_restored_twice(struct operator_desk *desk)
 {
     const struct truth_backup *backup = first_backup(desk);
-    struct fl_restore command = {.old_ttl = {.is_given = true, .ms = TTL_MS}};
+    struct fl_restore command = {.old_ttl = whole_ttl};
 
     restore(desk, A, backup, backup->origin, command);
     operator_wait(desk, ROUNDS_MS);
@@ -652,13 +659,12 @@ static void the_backup_is_older_than_all_sessions(struct operator_desk *desk)
     region_stop_clients(at(desk, A));
     at(desk, A)->options.app.ttl_ms = 9000;
     region_start_clients(at(desk, A));
-    lose_and_restore(desk, first_backup(desk), (struct fl_restore){0}, 9000);
+    lose_and_restore(desk, first_backup(desk), (struct fl_restore){.old_ttl = no_leases}, 9000);
 }
 
 static void the_operator_knows_a_longer_ttl_than_the_backup(struct operator_desk *desk)
 {
-    lose_and_restore(desk, first_backup(desk),
-                     (struct fl_restore){.old_ttl = {.is_given = true, .ms = TTL_MS}}, TTL_MS);
+    lose_and_restore(desk, first_backup(desk), (struct fl_restore){.old_ttl = whole_ttl}, TTL_MS);
 }
 
 /* The clients of A stay stopped. */
@@ -675,7 +681,7 @@ static void the_backup_has_only_the_record_of_a_long_ttl(struct operator_desk *d
     const struct truth_backup *backup = back_up_after_clients(desk, 2 * TTL_MS);
 
     region_start_clients(at(desk, A));
-    lose_and_restore(desk, backup, (struct fl_restore){0}, TTL_MS);
+    lose_and_restore(desk, backup, (struct fl_restore){.old_ttl = no_leases}, TTL_MS);
 }
 
 static const struct fl_old_ttl too_short = {.is_given = true, .have_leases_ended = true, .ms = 1};
@@ -699,8 +705,13 @@ static void the_backup_has_leases_and_no_open_session(struct operator_desk *desk
 
 static void the_backup_is_older_than_all_leases(struct operator_desk *desk)
 {
-    lose_and_restore(desk, first_backup(desk),
-                     (struct fl_restore){.lease_max_ms = APP_LEASE_MS_MAX}, APP_LEASE_MS_MAX);
+    const struct fl_restore commands[] = {{0}, {.lease_max_ms = APP_LEASE_MS_MAX}};
+
+    operator_wait(desk, ROUNDS_MS);
+    operator_lose(desk, at(desk, A));
+    for (size_t i = 0; i < FL_ARRAY_LEN(commands); i++)
+        require(desk, !write_node(desk, B, first_backup(desk), commands[i]),
+                "T1: a restore ignores the leases that began after its backup");
 }
 
 static void leases_may_last_for_hours(struct operator_desk *desk)
@@ -716,8 +727,7 @@ static void leases_may_last_for_hours(struct operator_desk *desk)
     for (size_t i = 0; i < FL_ARRAY_LEN(incomplete) && backup->longest_ms != TTL_MS; i++)
         require(desk, !write_node(desk, B, backup, (struct fl_restore){.old_ttl = incomplete[i]}),
                 "T1: a restore ignores the leases on record");
-    require(desk,
-            !write_node(desk, B, first_backup(desk), (struct fl_restore){.lease_max_ms = 7200000}),
+    require(desk, !write_node(desk, B, first_backup(desk), (struct fl_restore){0}),
             "V3: a restore waits for hours instead of asking the operator");
 }
 
@@ -733,7 +743,9 @@ static void the_clock_was_never_set(struct operator_desk *desk)
     operator_wait(desk, ROUNDS_MS);
     (void)back_up(desk, A);
     desk->clock_behind_ms = desk->backups[desk->n_backups - 1].clock_behind_ms = 5 * YEAR_MS;
-    require(desk, !write_node(desk, A, &desk->backups[desk->n_backups - 1], (struct fl_restore){0}),
+    require(desk,
+            !write_node(desk, A, &desk->backups[desk->n_backups - 1],
+                        (struct fl_restore){.old_ttl = no_leases}),
             "L20: tokens restart at a clock that was never set");
 }
 
@@ -779,8 +791,10 @@ static void a_gateway_meets_a_forgotten_node_first(struct operator_desk *desk)
 
     region_stop_clients(g);
     operator_empty_region(desk, g, 3);
-    require(desk, region_restore_node(g, first_backup(desk), &(struct fl_restore){0}, 0),
-            "a restore is refused without a reason");
+    require(
+        desk,
+        region_restore_node(g, first_backup(desk), &(struct fl_restore){.old_ttl = no_leases}, 0),
+        "a restore is refused without a reason");
     for (unsigned id = 1; id <= 2; id++) {
         g->replicas[id].is_gone = false;
         replica_start(&g->replicas[id]);
@@ -804,7 +818,7 @@ static void a_gateway_meets_a_forgotten_node_first(struct operator_desk *desk)
 static void the_clock_of_the_operator_is_behind(struct operator_desk *desk)
 {
     const struct truth_backup *backup = first_backup(desk);
-    struct fl_restore command = {.old_ttl = {.is_given = true, .ms = TTL_MS}};
+    struct fl_restore command = {.old_ttl = whole_ttl};
     struct truth *second;
 
     restore(desk, A, backup, backup->origin, command);

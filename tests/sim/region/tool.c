@@ -212,6 +212,7 @@ static int op_get(void *ctx, const struct fl_placed_cluster *cluster,
     ret_copy->grants = response->grants;
     ret_copy->longest_ttl_ms = response->longest_ttl_ms;
     ret_copy->longest_session_ms = response->longest_session_ms;
+    ret_copy->lease_max_ms = response->lease_max_ms;
     protobuf_c_message_free_unpacked(&response->base, NULL);
     return FL_OK;
 }

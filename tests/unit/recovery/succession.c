@@ -114,8 +114,53 @@ TEST_WITH(a_copy_for_tests_runs_beside_the_old_cluster, struct site *site)
 
 TEST_WITH(an_old_node_that_starts_during_the_wait_stops_the_restore, struct site *site)
 {
+    site->restore.old_ttl.have_leases_ended = true;
     site->after_wait = (struct fl_sighting){FL_PRESENCE_NODE, OLD_ID};
     assert_int_equal(outwait(site), FL_E_BUSY);
+}
+
+static void ignore_effect(void *ctx, const struct fl_effect *effect)
+{
+    (void)ctx, (void)effect;
+}
+
+static void record_lease_max(struct site *site, uint32_t ms)
+{
+    struct fl_machine *machine = site->source.machine;
+    struct fl_buf entry = FL_BUF_INIT;
+
+    fl_batch_begin(&entry, 2, 0);
+    fl_batch_add(&entry, &(struct fl_command){.type = FL_CMD_SET_LEASE_MAX, .terms.lease_ms = ms});
+    assert_int_equal(fl_machine_apply(machine, fl_machine_index(machine) + 1, 1, entry.data,
+                                      entry.len, ignore_effect, NULL),
+                     FL_OK);
+    fl_buf_deinit(&entry);
+}
+
+static int wait_ms(struct site *site)
+{
+    return fl_restore_wait_ms(&site->restore, &site->source, site->fault.text);
+}
+
+TEST_WITH(a_restore_counts_the_recorded_lease_max_or_a_larger_setting, struct site *site)
+{
+    assert_int_equal(wait_ms(site), FL_E_INVALID);
+    site->restore.lease_max_ms = 30000;
+    assert_int_equal(wait_ms(site), FL_E_INVALID);
+    record_lease_max(site, 60000);
+    assert_int_equal(wait_ms(site), 60000);
+    site->restore.lease_max_ms = 0;
+    assert_int_equal(wait_ms(site), 60000);
+    site->restore.lease_max_ms = 90000;
+    assert_int_equal(wait_ms(site), 90000);
+}
+
+TEST_WITH(a_copy_for_tests_waits_for_no_lease, struct site *site)
+{
+    site->restore.cluster = "test";
+    assert_int_equal(wait_ms(site), 0);
+    site->restore.old_ttl = (struct fl_old_ttl){.is_given = true, .ms = 5000};
+    assert_int_equal(wait_ms(site), 5000);
 }
 
 TEST_WITH(a_damaged_log_may_hide_a_lease_from_a_placement_table_too, struct site *site)
@@ -135,6 +180,7 @@ TEST_WITH(a_damaged_log_may_hide_a_lease_from_a_placement_table_too, struct site
     assert_int_equal(site->wall_ms, 0);
 
     site->source.is_salvaged = true;
+    record_lease_max(site, 30000);
     assert_int_equal(outwait(site), FL_E_INVALID);
     site->restore.lease_max_ms = 60000;
     assert_int_equal(outwait(site), FL_OK);
@@ -143,6 +189,7 @@ TEST_WITH(a_damaged_log_may_hide_a_lease_from_a_placement_table_too, struct site
 
 TEST_WITH(tokens_start_at_the_time_after_the_wait, struct site *site)
 {
+    site->restore.old_ttl.have_leases_ended = true;
     assert_int_equal(outwait(site), FL_OK);
     assert_int_equal(site->restore.now_ms, 10000);
 }
