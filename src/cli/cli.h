@@ -149,6 +149,9 @@ bool cli_read_whole(int fd, void *out, size_t size);
 /* fencelockd in the directory of this program, else in PATH. For execvp(); `out` has PATH_MAX
  * bytes. */
 void cli_find_daemon(char *out);
+/* Creates a node's data directory if necessary, and marks it so that fencelockd accepts it on
+ * tmpfs. After a failure, fencelockd itself reports what is wrong with the directory. */
+void cli_mark_temporary(const char *directory);
 
 /* The leader of the highest term; NULL: none. */
 const struct fl_node_status *cli_leader(const struct fl_cluster_status *cluster);

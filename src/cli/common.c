@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -15,6 +16,7 @@
 #include "base/duration.h"
 #include "base/file.h"
 #include "base/str.h"
+#include "base/temporary_marker.h"
 #include "base/value.h"
 #include "cli/causes.h"
 #include "cli/printing.h"
@@ -561,6 +563,15 @@ void cli_find_daemon(char *out)
     if (slash != NULL)
         strcpy(slash + 1, name);
     strcpy(out, slash != NULL && access(path, X_OK) == 0 ? path : name);
+}
+
+void cli_mark_temporary(const char *directory)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/" FL_TEMPORARY_MARKER, directory);
+    (void)mkdir(directory, 0700);
+    (void)mknod(path, S_IFREG | 0600, 0);
 }
 
 void cli_print_json(json_t *document)

@@ -17,6 +17,7 @@
 #include "daemon/settings.h"
 #include "recovery/commands.h"
 #include "recovery/convert/convert.h"
+#include "recovery/durability.h"
 #include "recovery/init.h"
 
 #define WHY_BYTES 512
@@ -35,6 +36,13 @@ static void configure_log(const struct fl_options *options)
     fl_log_set_json(options->log_json);
 }
 
+static int check_directory(const struct fl_options *options, struct fl_store_fault *fault)
+{
+    int r = fl_convert_check_directory(options->directory, fault);
+
+    return r < 0 || options->bootstrap ? r : fl_durability_check_start(options->directory, fault);
+}
+
 static int serve(struct fl_settings *settings, const struct fl_option_sources *sources)
 {
     const struct fl_options *options = &settings->options;
@@ -42,7 +50,7 @@ static int serve(struct fl_settings *settings, const struct fl_option_sources *s
 
     configure_log(options);
     fl_outputs_start();
-    if (options->node_id != 0 && fl_convert_check_directory(options->directory, &fault) < 0) {
+    if (options->node_id != 0 && check_directory(options, &fault) < 0) {
         fl_error("daemon", "%s", fault.text);
         return EXIT_FAILURE;
     }

@@ -91,6 +91,14 @@ static const char *text_of(struct collector *c, const struct row *row,
     return is_value ? entry->literal : entry->value;
 }
 
+static bool enables_bootstrap(const struct row *row, const char *value)
+{
+    bool is_set;
+
+    return strcmp(row->name, "bootstrap") == 0 && fl_value_bool(fl_str_from(value), &is_set) &&
+           is_set;
+}
+
 static int collect_entry(struct collector *c, const char *path, const struct fl_conf_entry *entry)
 {
     const struct row *row = fl_option_row_find(fl_str_from(entry->key));
@@ -113,6 +121,14 @@ static int collect_entry(struct collector *c, const char *path, const struct fl_
         return FL_E_INVALID;
     }
     given = add_given(c, FILES, row, text_of(c, row, entry, place), place);
+    if (enables_bootstrap(row, given->value.text)) {
+        snprintf(c->why, WHY_BYTES,
+                 "%s would form a second cluster whenever the disk is missing: remove it, and "
+                 "create a new cluster once with `fencelock init`. For a test, pass --bootstrap on "
+                 "the command line",
+                 place);
+        return FL_E_INVALID;
+    }
     given->value.is_quoted = entry->is_quoted;
     given->path = path;
     given->line = entry->line;

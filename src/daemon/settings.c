@@ -1,12 +1,9 @@
 #include "daemon/settings.h"
 
-#include <libgen.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <sys/vfs.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
@@ -16,6 +13,7 @@
 #include "base/log.h"
 #include "gateway/rules_file.h"
 #include "net/address.h"
+#include "recovery/durability.h"
 
 #define WHY_BYTES 512
 /* 100,000 credentials need half of this. */
@@ -157,20 +155,6 @@ static struct fl_tls_state state_of(struct fl_tls *tls)
     return state;
 }
 
-/* A directory that does not exist yet will be on the file system of its nearest ancestor. */
-static bool is_in_memory(const char *directory)
-{
-    char *copy = fl_xstrdup(directory), *path = copy;
-    struct statfs system;
-    int r;
-
-    while ((r = statfs(path, &system)) != 0 && strcmp(path, ".") != 0 &&
-           path[strspn(path, "/")] != '\0')
-        path = dirname(path);
-    free(copy);
-    return r == 0 && (system.f_type == TMPFS_MAGIC || (uint32_t)system.f_type == RAMFS_MAGIC);
-}
-
 /* Only for --check-config: development clusters start with these settings on purpose. */
 static void warn_of_test_settings(const struct fl_options *o)
 {
@@ -178,10 +162,16 @@ static void warn_of_test_settings(const struct fl_options *o)
         fl_warn("daemon", "bootstrap is only for tests: nodes that lose their disks would start an "
                           "empty cluster, and grant locks that are still held. Remove it, and "
                           "create the cluster with `fencelock init`");
-    if (!o->gateway && o->directory != NULL && is_in_memory(o->directory))
+}
+
+/* A node that runs there was created by --bootstrap or an earlier release, or was moved there. */
+static void warn_of_directory_in_memory(const struct fl_options *o)
+{
+    if (!o->gateway && !o->bootstrap && o->directory != NULL &&
+        fl_durability_is_lacking(o->directory))
         fl_warn("daemon",
-                "the data directory %s is in memory (tmpfs or ramfs), so a reboot erases it: set "
-                "\"dir\" to a directory on a disk",
+                "the data directory %s is in memory (tmpfs or ramfs). A reboot erases it, and the "
+                "node refuses to start there without data: set \"dir\" to a directory on a disk",
                 o->directory);
 }
 
@@ -228,6 +218,7 @@ void fl_settings_warn(const struct fl_settings *settings)
     fl_settings_log_warnings(settings);
     if (o->check_config)
         warn_of_test_settings(o);
+    warn_of_directory_in_memory(o);
     warn_of_unknown_identities(settings);
     if (state_of(settings->tls_peers).n_revocation_lists != 0 &&
         state_of(settings->tls_clients).n_revocation_lists == 0)

@@ -19,9 +19,6 @@ uint64_t fl_token_line(uint64_t wall_ms)
 
 uint64_t fl_token_first_floor(struct fl_first_tokens options, uint64_t wall_ms)
 {
-    if (options.min_token == FL_MIN_TOKEN_CLOCK)
-        options.min_token = fl_token_line(wall_ms);
-
     uint64_t floor = options.is_for_tests ? 0 : fl_token_line(wall_ms);
 
     if (floor < options.min_token)

@@ -17,13 +17,9 @@
 /* Returns the token line at the time `wall_ms`, which is in milliseconds since 1970. */
 uint64_t fl_token_line(uint64_t wall_ms);
 
-/* A special `min_token` that makes a new cluster start at the token line, even if it is a test
- * cluster. */
-#define FL_MIN_TOKEN_CLOCK (UINT64_C(1) << 63)
-
 /* The options of the node that writes the first entry of a new cluster. */
 struct fl_first_tokens {
-    bool is_for_tests; /* the setting `bootstrap`: tokens start small, not at the line */
+    bool is_for_tests; /* `--bootstrap --min-token 0`: tokens start small, not at the line */
     uint64_t min_token;
 };
 

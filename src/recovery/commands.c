@@ -15,6 +15,7 @@
 #include "placement/placement.h"
 #include "recovery/advice.h"
 #include "recovery/convert/convert.h"
+#include "recovery/durability.h"
 #include "recovery/piped.h"
 #include "recovery/succession.h"
 #include "store/backup.h"
@@ -236,7 +237,9 @@ int fl_recovery_convert(struct fl_restore node, const char *const *sources)
 
     /* Keep the store from logging repairs, which it only simulates here. */
     fl_log_set_level(FL_LOG_WARN);
-    r = fl_convert_cluster(sources, &node, &converted, &fault);
+    r = fl_durability_check(node.directory, &fault);
+    if (r == FL_OK)
+        r = fl_convert_cluster(sources, &node, &converted, &fault);
     if (r < 0) {
         fl_advise_on_path(node.directory, r, fault.text, sizeof fault.text);
         for (; *sources != NULL; sources++)

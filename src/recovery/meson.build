@@ -2,6 +2,7 @@ recovery_sources = files(
     'advice.c',
     'commands.c',
     'confirmation.c',
+    'durability.c',
     'init.c',
     'piped.c',
     'probe.c',

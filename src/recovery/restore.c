@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "core/machine.h"
 #include "net/handshake.h"
+#include "recovery/durability.h"
 #include "recovery/survivor.h"
 #include "recovery/target.h"
 #include "store/backup.h"
@@ -47,6 +48,8 @@ int fl_restore_check(const struct fl_restore *restore, const struct fl_restore_s
     int r = fl_target_init(&target, restore->directory, FL_MARKER_RESTORING, fault);
 
     fl_target_deinit(&target);
+    if (r == FL_OK && !fl_restore_is_copy(restore, source))
+        r = fl_durability_check(restore->directory, fault);
     return r < 0 ? r
                  : fl_restore_floor(restore, source->machine, source->made_at_ms, &floor,
                                     fault->text);

@@ -23,7 +23,7 @@ void fuzz_seeds(void)
 {
     fuzz_seed_text("node_id = 1\ndir = /d\npeer = 1=a:1\npeer = 2=[::1]:2\ncluster = c\n"
                    "listen = *:3362\npeer_listen = 0.0.0.0:3363\nhttp_listen = 127.0.0.1:3364\n"
-                   "log_format = json\nlog_level = debug\nbootstrap = yes\n");
+                   "log_format = json\nlog_level = debug\nrequire_placement = yes\n");
     fuzz_seed_text("gateway = yes\npeer = 1=a:1\nredis = a:1,x=b:2\nredis_password = s\n"
                    "strict_prefixes = a/,b/\nelection_timeout = 500\nsnapshot_every = 10\n"
                    "metrics_prefixes = a/,b/\nquota = a/ holds 7\n; comment\n");

@@ -7,6 +7,7 @@
 import contextlib
 import json
 import os
+import pathlib
 import resource
 import shutil
 import sys
@@ -15,7 +16,7 @@ import time
 
 from .daemon import Daemon
 from .netbox import Netbox
-from .paths import DAEMON, TOOL
+from .paths import DAEMON, MEMORY, TOOL
 from .ports import free_address, free_port
 from .processes import Process, run
 from .waiting import wait_for
@@ -37,6 +38,7 @@ class Bed:
         The data goes into a new folder in `directory`."""
         # Short: netbox's socket lies in it.
         self.dir = tempfile.mkdtemp(prefix="fl-bed-", dir=directory)
+        self.is_temporary = directory == MEMORY  # its nodes get the marker of src/base/temporary_marker.h
         self.options = list(options)
         self.own_options = {}  # beside those, by node
         self.credential = None  # of our own calls
@@ -118,6 +120,11 @@ class Bed:
         node = self.nodes[i]
         options = ["--node-id", i, "--dir", os.path.join(node.dir, "data"), "--listen", self.endpoints([i]),
                    "--peer-listen", self.peer(i), *self.cluster_options()]
+        if "--bootstrap" in more and i not in self.programs:
+            options += ["--min-token", "0"]  # short tokens are easier to read in a failure
+        if self.is_temporary:
+            os.makedirs(os.path.join(node.dir, "data"), exist_ok=True)
+            pathlib.Path(node.dir, "data", "temporary").touch()
         if i in self.http:
             options += ["--http-listen", self.http[i]]
         if self.certs:

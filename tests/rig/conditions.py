@@ -5,14 +5,13 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import NamedTuple
 
-from .paths import BUILD
+from .paths import BUILD, MEMORY
 from .ports import free_port
 from .processes import Server, output
 
 ENDS_WITH_US = ["setpriv", "--pdeathsig=KILL"]
 PROGRAMS = f"{BUILD}/bench/load"
 RELAY = f"{PROGRAMS}/delay"
-MEMORY = "/dev/shm"
 STALL_US = 200000
 MIB = 2**20
 

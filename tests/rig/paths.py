@@ -12,3 +12,5 @@ FENCES = os.environ.get("FENCELOCK_FENCES", os.path.join(ROOT, "fence"))  # fenc
 _folders = [f"{BUILD}/tests/{part}" for part in ("clients", "cluster", "fast")]
 _folders += [folder for folder in os.environ.get("LD_LIBRARY_PATH", "").split(":") if folder and folder not in _folders]
 os.environ["LD_LIBRARY_PATH"] = ":".join(_folders)
+
+MEMORY = "/dev/shm"  # a directory on tmpfs

@@ -514,8 +514,11 @@ static void exec_node(const struct dev_run *run, const struct dev_node *node, in
     argv[n++] = (char *)run->log_level;
     if (!was_ready_before(node))
         argv[n++] = "--bootstrap";
+    else
+        cli_mark_temporary(printf_new("%s/data", node->dir));
     argv[n] = NULL;
     setenv("FENCELOCK_DISK_RESERVE", DISK_RESERVE, 0);
+    setenv("FENCELOCK_MIN_TOKEN", "0", 0); /* never outrank production in a shared database */
     log = open(printf_new("%s/log", node->dir), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     setpgid(0, 0); /* ^C must reach only this process, which stops the nodes */
     prctl(PR_SET_PDEATHSIG, SIGTERM);

@@ -387,7 +387,7 @@ static int complete_successor(struct job *job)
 static int restore_file(struct job *job, const char *file)
 {
     struct kube_release *r = &job->release;
-    const char *ip = getenv("POD_IP");
+    const char *ip = getenv("POD_IP"), *directory = getenv("FENCELOCK_DIR");
     struct own_node own;
     int code;
 
@@ -398,6 +398,8 @@ static int restore_file(struct job *job, const char *file)
     if (ip == NULL)
         return cli_error("POD_IP is not set");
     own = own_node_at(ip);
+    if (directory != NULL) /* an emptyDir, which is in memory on a machine without a disk */
+        cli_mark_temporary(directory);
     if (!run_restore(job, file, &own, true))
         return cli_error(
             "refused: the restore would fail for the reason above. Correct restore.file, or put "

@@ -45,9 +45,10 @@ class Case(unittest.TestCase):
         self.address = next(ADDRESSES)
         self.node = self.machine("node")
         self.node.write(CONFIG, self.config())
+        self.node.write(f"{UNITS}/fencelockd.service.d/test.conf", "[Service]\nEnvironment=FENCELOCK_BOOTSTRAP=yes\n")
 
     def config(self, directory="/var/lib/fencelock", port=3362):
-        return f"node_id = 1\ndir = {directory}\nbootstrap = yes\npeer = 1={self.address}:{port + 1}\n" \
+        return f"node_id = 1\ndir = {directory}\npeer = 1={self.address}:{port + 1}\n" \
                f"listen = {self.address}:{port}\npeer_listen = {self.address}:{port + 1}\n"
 
     def machine(self, name):

@@ -30,9 +30,6 @@ class ContainerNode(unittest.TestCase):
         self.assertEqual(of_page, SERVICE["command"])
         self.assertLess(first_token(of_page), first_token(of_page))
 
-    def test_a_bare_bootstrap_keeps_small_tokens(self):
-        self.assertEqual(first_token(SERVICE["command"].replace("--min-token clock", "")), 1)
-
     def test_the_engine_waits_for_a_hand_over(self):
         self.assertEqual(SERVICE["stop_grace_period"], "30s")
         page = pathlib.Path(ROOT, "docs/operations/containers.md").read_text()

@@ -69,7 +69,7 @@ class Disasters(unittest.TestCase):
         self.assertIn("exists already", tool("init", *bed.cluster_options(), "--min-token", highest + 9, code=1).stderr)
         self.assertEqual(token(bed), highest + 2)
 
-    def test_a_test_node_has_long_tokens_and_bootstrap_keeps_small_ones(self):
+    def test_a_test_node_has_long_tokens_and_a_restart_keeps_small_ones(self):
         before = token_line()
         with throw_away_node() as endpoints:
             done = tool("run", "x", "--endpoints", endpoints, "--", "sh", "-c", "echo $FENCELOCK_TOKEN")

@@ -200,6 +200,13 @@ class Chart(unittest.TestCase):
             self.render({"networkPolicy": {"mesh": "linkerd"}}, stderr=subprocess.PIPE)
         self.assertIn("networkPolicy.mesh needs tls", refusal.exception.stderr)
 
+    def test_bootstrap_is_refused(self):
+        for value in True, "yes":
+            with self.assertRaises(subprocess.CalledProcessError) as refusal:
+                self.render({"config": {"bootstrap": value}}, stderr=subprocess.PIPE)
+            self.assertIn("config.bootstrap would form a second cluster", refusal.exception.stderr)
+        self.assertIn("StatefulSet", self.render({"config": {"bootstrap": False}}))
+
     def test_the_image_values_of_a_parent_reach_each_container(self):
         parent = {"imageRegistry": "mirror.example/all/", "imagePullSecrets": ["a", {"name": "b"}], "imagePullPolicy": "Never"}
         for registry, policy in ("", ""), ("old:5000/", "Always"), ("localhost/", ""), ("own.example/", ""):

@@ -260,6 +260,8 @@ class WithNodes(Release):
         self.assertGreater(self.token(), token)
 
     def test_a_restore_replaces_only_the_named_cluster_and_only_once(self):
+        # On a machine without a disk, the Job's emptyDir is in memory.
+        self.env["FENCELOCK_DIR"] = self.enterContext(tempfile.TemporaryDirectory(dir="/dev/shm"))
         self.assert_applied()
         old, backups = self.record()["cluster"], self.dir / "backups"
         backups.mkdir()

@@ -731,7 +731,7 @@ static void leases_may_last_for_hours(struct operator_desk *desk)
             "V3: a restore waits for hours instead of asking the operator");
 }
 
-/* Tokens from --bootstrap are small, so they do not show that the clock is behind. */
+/* The tokens of a test cluster are small, so they do not show that the clock is behind. */
 static void the_clock_was_never_set(struct operator_desk *desk)
 {
     struct region *g = at(desk, A);

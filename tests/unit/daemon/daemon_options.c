@@ -187,13 +187,13 @@ TEST(a_comparison_reports_changes_and_needed_restarts)
     char why[512] = "";
 
     told[0] = '\0';
-    assert_int_equal(read_all(&before, NODE "bootstrap = true\n", NULL, NULL, why), 0);
-    assert_int_equal(read_all(&after, NODE "bootstrap = yes\n", NULL, NULL, why), 0);
+    assert_int_equal(read_all(&before, NODE "require_placement = true\n", NULL, NULL, why), 0);
+    assert_int_equal(read_all(&after, NODE "require_placement = yes\n", NULL, NULL, why), 0);
     assert_int_equal(fl_options_compare(&before, &after, tell), 0);
     fl_options_deinit(&after);
 
     assert_int_equal(read_all(&after,
-                              NODE "peer = 3=c:3\nbootstrap = 1\nname_acquires = 50\n"
+                              NODE "peer = 3=c:3\nrequire_placement = 1\nname_acquires = 50\n"
                                    "http_listen = *:80\n",
                               NULL, NULL, why),
                      0);

@@ -156,8 +156,8 @@ static void write_daemon(struct typist *t)
     list(t, FORM(t, "strict_prefixes", "strict_prefix"), FORM(t, "p?/", "p?/*"), one_to(t, 60));
     setting(t, "zone", "eu-?", one_to(t, 9));
     list(t, "prefix_holds", FORM(t, "q?/=?", "q?/*=?", "q?/* = ?"), one_to(t, 5));
-    setting(t, "bootstrap", one_to(t, 2) == 1 ? FORM(t, "yes", "True", "ON") : FORM(t, "no", "Off"),
-            0);
+    setting(t, "require_placement",
+            one_to(t, 2) == 1 ? FORM(t, "yes", "True", "ON") : FORM(t, "no", "Off"), 0);
     list(t, "redis", FORM(t, "r?:6379", "r?", "redis://r?:6379"), one_to(t, 40));
     setting(t, "auto_replace", FORM(t, "?500", "?500ms", "?.5s", "?s 500ms"), one_to(t, 999));
     setting(t, "snapshot_bytes", FORM(t, "?000000", "?MB", "?000 kB"), one_to(t, 999));

@@ -133,6 +133,9 @@ volumeMounts:
 - {{ print "--redis-sentinel-password-file=/etc/fencelock-redis/" . | quote }}
 {{- end }}
 {{- end }}
+{{- if has (get (.Values.config | default dict) "bootstrap" | toString | trim | lower) (list "yes" "true" "on" "1") }}
+{{- fail "config.bootstrap would form a second cluster whenever the volumes are lost: remove it, because the chart forms the cluster itself" }}
+{{- end }}
 {{- range $option, $value := omit (.Values.config | default dict) "http_host" "http-host" }}
 - {{ printf "--%s=%s" (replace "_" "-" $option) (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
 {{- end }}
