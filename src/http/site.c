@@ -616,6 +616,10 @@ static const char *why_not_ready(const struct fl_site *site, const struct fl_fig
     if (figures != NULL && figures->awaits_voters)
         return "this node has just started, and is not yet connected with every other voter: a DNS "
                "cache may still have an old address\n";
+    if (figures != NULL && figures->only_others_grant)
+        return "the other clusters have not confirmed to this node that its cluster was not "
+               "replaced (confirm_placement): if this lasts, restart no other node, and see this "
+               "node's log\n";
     /* Without a majority that writes, clients need each node for heartbeats and releases. */
     if (figures != NULL && figures->only_others_write)
         return figures->is_disk_full ? "the disk of this node is full\n"

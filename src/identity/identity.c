@@ -140,9 +140,10 @@ static void conclude(struct fl_identity *identity, const struct fl_cluster_list 
 
     FL_ASSERT(identity->absent_from <= table->version); /* not replaced (ID2) */
     /* A cluster that runs without a table cannot have been replaced. It enters a granting state
-     * now, so that grants do not pause when it gets its first table. */
+     * now, so that grants do not pause when it gets its first table. A cluster that needs a table
+     * has no grants to pause, so it can wait for its confirmation (ID6). */
     if (table->n == 0 && identity->state == FL_IDENTITY_STARTING &&
-        !identity->terms.needs_confirmation)
+        !(identity->terms.needs_confirmation && identity->terms.needs_table))
         (void)enter(identity, FL_IDENTITY_ASSUMED);
     if (!is_listed)
         return;

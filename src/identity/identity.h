@@ -3,7 +3,7 @@
  * A cluster that was replaced while it was down still finds itself in its placement table. So each
  * node asks the other clusters of that table whether they list it: before its first grant, and then
  * regularly. A cluster stops granting only if it has proof that it was replaced. Silence does not
- * stop it, because a region that is cut off must keep granting its names.
+ * stop a node that already grants, because a region that is cut off must keep granting its names.
  *
  *     STARTING     it has not asked yet            grants only while there is no table
  *     UNCONFIRMED  it needs proof, and has none    grants nothing
@@ -21,8 +21,9 @@
  * ID4  Only the cluster that was asked can confirm, not another one at its address.
  * ID5  A node says "listed" only while its table is current: it has applied its log, its cluster
  *      has a leader, and it was not replaced.
- * ID6  With `needs_confirmation`, only a confirmed cluster grants the names of a table. With
- *      `needs_table`, a cluster without a table grants nothing.
+ * ID6  With `needs_confirmation`, a node that starts with a table grants only once it is confirmed.
+ *      With `needs_table`, a cluster without a table grants nothing. With both, the first table
+ *      needs a confirmation too.
  *
  * It is the state machine (core/home.c) that refuses names which the table gives to other clusters.
  * This code does no I/O. Each node (node/node.h) has one `fl_identity`, and the node's owner feeds

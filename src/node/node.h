@@ -191,5 +191,8 @@ void fl_node_set_refusal(struct fl_node *node, enum fl_reply_status refusal);
  * and the table of a tick, and obeys the result. The caller carries out the effects. */
 struct fl_identity_effects fl_node_step_identity(struct fl_node *node,
                                                  struct fl_identity_event *event);
+/* Whether the node would grant nothing as the leader, because it still waits for the other clusters
+ * of its placement table to answer. */
+bool fl_node_awaits_confirmation(const struct fl_node *node);
 
 #endif

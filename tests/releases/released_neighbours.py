@@ -5,7 +5,7 @@ import unittest
 
 from cluster.placement.placement_procedures import Operator, token
 from releases import released
-from rig import PATIENCE, TOOL, Bed, wait_for
+from rig import PATIENCE, TOOL, Bed, ask_http, wait_for
 
 REPLACED = "was replaced or removed"
 
@@ -35,6 +35,27 @@ class Neighbours(Operator):
 
     def test_the_last_release_asks_this_one(self) -> None:
         self.confirm_and_replace(asked=None, asking=released.last())
+
+    def test_an_upgrade_stops_at_the_first_node_that_cannot_be_confirmed(self) -> None:
+        eu, us = self.start_release("eu", released.last()), Bed(nodes=3, http=True)
+        us.programs = dict.fromkeys(us.nodes, eu.programs[1])
+        self.beds["us"] = self.enterContext(us)
+        self.create()
+        holder = self.hold(us, "us/held")
+        holder.stdout.readline()
+        eu.kill(1)
+        first, *others = sorted(us.nodes, key=lambda node: node == us.leader())
+        us.programs.clear()
+        us.terminate(first), us.start(first)
+        wait_for(lambda: "granting nothing" in us.log(first), "the silence of eu")
+        wait_for(lambda: "confirm_placement" in ask_http(us.http[first], "/readyz").body, "the cause")
+        token(us, "us/job")
+        for node in first, *others:
+            us.terminate(node), us.start(node, "--confirm-placement=no")
+            wait_for(lambda node=node: ask_http(us.http[node], "/readyz").status == 200, "the upgraded node")
+            token(us, "us/job")
+        holder.communicate("\n", timeout=PATIENCE)
+        self.assertEqual(holder.returncode, 0)
 
     def move_there_and_back(self, eu: str | None, us: str | None) -> None:
         first, _ = self.start_release("eu", eu), self.start_release("us", us)

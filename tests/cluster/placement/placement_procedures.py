@@ -361,8 +361,8 @@ class Mistakes(Operator):
         replace.send_signal(signal.SIGCONT)
         self.assertIn("still answers", replace.communicate(timeout=PATIENCE)[1])
 
-    def test_a_restarted_cluster_grants_unless_another_knows_it_as_replaced(self):
-        eu, us, _ = self.start("eu"), self.start("us"), self.start("new")
+    def test_without_confirm_placement_a_restarted_cluster_grants_unless_another_knows_it_as_replaced(self):
+        eu, us, _ = self.start("eu"), self.start("us", "--confirm-placement=no"), self.start("new")
         self.create()
         eu.kill(1), us.kill(1), us.start(1)
         token(us, "us/job")
@@ -383,19 +383,19 @@ class Mistakes(Operator):
         eu.kill(1)
         self.assertIn("was replaced", self.shell("fencelock describe us/job --timeout 5s", us.endpoints()).stderr)
 
-    def test_a_cluster_can_wait_for_confirmation_and_tells_its_holders_by_itself(self):
+    def test_a_cluster_waits_for_confirmation_and_tells_its_holders_by_itself(self):
         eu, us, _ = self.start("eu"), self.start("us"), self.start("new")
         self.create()
         session = us.lock(1).create_session(ttl_ms=600000)
-        eu.kill(1), us.kill(1), us.start(1, "--confirm-placement"), us.leader()
+        eu.kill(1), us.kill(1), us.start(1), us.leader()
         wait_for(lambda: "granting nothing until" in us.log(1), "the silence of eu")
         self.assertEqual(error_of(lambda: us.lock(1).Acquire(session_id=session, name="us/job"))[1], "NO_LEADER")
-        self.assertIn("without `confirm_placement`", self.shell("fencelock status", us.endpoints()).stdout)
+        self.assertIn("`confirm_placement = no`", self.shell("fencelock status", us.endpoints()).stdout)
         eu.start(1), eu.leader(), token(us, "us/job")
         self.assertTrue(us.lock(1).Acquire(session_id=session, name="us/job").granted)
         us.kill(1)
         self.do("fencelock placement replace us new-1:3362 --old-ttl 0")
-        us.start(1, "--confirm-placement"), us.leader()
+        us.start(1), us.leader()
         wait_for(lambda: "was replaced or removed" in us.log(1), "the answer of eu")
         self.assertEqual(error_of(lambda: us.lock(1).KeepAlive(session_id=session))[1], "SESSION_NOT_FOUND")
 
