@@ -37,9 +37,14 @@ def name_of(manifest):
     return f"{manifest['kind']}/{manifest['metadata']['name']}"
 
 
+def is_ignored(manifest):
+    """Argo CD has no phase for some of Helm's hooks, such as those of a rollback."""
+    return annotation(manifest, "helm.sh/hook") and not hook_phases(manifest)
+
+
 def waves_of(manifests):
     """A hook of the phase Sync shares its wave with the ordinary resources."""
-    tasks = [((PHASES.index(phase), int(wave)), manifest) for manifest in manifests
+    tasks = [((PHASES.index(phase), int(wave)), manifest) for manifest in manifests if not is_ignored(manifest)
              for phase in hook_phases(manifest) or {"Sync"}
              for wave in annotation(manifest, "argocd.argoproj.io/sync-wave", "helm.sh/hook-weight") or [0]]
     tasks.sort(key=lambda task: (task[0], KINDS.index(task[1]["kind"]), name_of(task[1])))

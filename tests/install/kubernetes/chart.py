@@ -351,14 +351,23 @@ class Chart(unittest.TestCase):
                 account = found["Job", job]["spec"]["template"]["spec"]["serviceAccountName"]
                 self.assertEqual(binding["subjects"], [{"kind": "ServiceAccount", "name": account}])
 
+    def test_a_rollback_runs_the_jobs_of_a_change_without_its_restore(self):
+        def rollback_jobs(values):
+            return [(hook, one["spec"]) for one in self.resources(values) if one["kind"] == "Job"
+                    for hook in one["metadata"]["annotations"]["helm.sh/hook"].split(",") if "rollback" in hook]
+
+        plain = rollback_jobs(VALUES["restore"] | {"restore": {}})
+        self.assertEqual([hook for hook, _ in plain], ["pre-rollback", "post-rollback"])
+        self.assertEqual(rollback_jobs(VALUES["restore"]), plain)
+
     def test_each_job_runs_at_its_moment_with_the_values_that_concern_it(self):
         values = {"nodes": 3, "nodeTimeout": "7m", "storage": {"size": "5Gi", "class": "fast"},
                   "backup": {"schedule": "@daily", "size": "9Gi"},
                   "restore": {"cluster": "0123456789abcdef", "file": "a.flb", "options": ["--old-ttl=5m"]}}
         found = {(one["kind"], one["metadata"]["name"]): one for one in self.resources(values | VALUES["TLS by cert-manager"])}
         revision = found["StatefulSet", "fencelock"]["spec"]["template"]["metadata"]["annotations"]["fencelock/revision"]
-        for verb, option, *hooks in (("check", "--cert-manager", "pre-upgrade,pre-rollback", "PreSync"),
-                                     ("apply", "--check-zones", "post-install,post-upgrade,post-rollback", "Sync")):
+        for verb, option, *hooks in (("check", "--cert-manager", "pre-upgrade", "PreSync"),
+                                     ("apply", "--check-zones", "post-install,post-upgrade", "Sync")):
             job = found["Job", f"fencelock-{verb}"]
             container, = job["spec"]["template"]["spec"]["containers"]
             self.assertEqual([job["metadata"]["annotations"][f"{by}/hook"] for by in ("helm.sh", "argocd.argoproj.io")], hooks)

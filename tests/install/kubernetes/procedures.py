@@ -498,6 +498,17 @@ class Disasters(Release):
         [previous] = self.kubelet.bind("data-fencelock-1").glob("previous-*")
         self.assertIn("a data directory", run(f"{BIN}/fencelockd", "--check-backup", previous).stdout)
 
+    def test_a_rollback_to_a_failed_restore_restores_nothing(self):
+        self.upgrade(backup={"schedule": "@yearly"})
+        self.hold()
+        cluster = self.kubectl("get", "configmap", "fencelock-cluster", "-o", "jsonpath={.data.cluster}")
+        restore = {"cluster": cluster, "options": ["--leases-ended", "--old-ttl=10s"]}
+        self.assertIn("restore", self.change(lambda: self.upgrade(restore=restore, code=1)))  # there is no backup yet
+        self.change(self.upgrade)
+        self.back_up()
+        self.change(lambda: self.helm("rollback", "fencelock", "2"))
+        self.assertEqual(self.kubectl("get", "configmap", "fencelock-cluster", "-o", "jsonpath={.data.cluster}"), cluster)
+
     def test_a_surviving_volume_and_then_a_forgotten_restore(self):
         self.upgrade(backup={"schedule": "@yearly"})
         token = self.hold()

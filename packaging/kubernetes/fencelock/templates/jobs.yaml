@@ -74,22 +74,31 @@ metadata: {{- include "fencelock.accountMetadata" . | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-jobs}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-jobs}
-{{- range $job := list "check" "apply" }}
+{{- /* Helm rolls back with the Jobs of the earlier revision, which would repeat a restore that had failed. So a revision
+       with a restore has a second pair of Jobs for rollbacks, which restore nothing. Argo CD ignores such hooks. */}}
+{{- range $jobName := $restore.cluster | empty | ternary (list "check" "apply") (list "check" "apply" "recheck" "reapply") }}
+{{- $job := trimPrefix "re" $jobName }}
 {{- $isCheck := eq $job "check" }}
-{{- $restores := and (not $isCheck) $restore.cluster }}
+{{- $isForRollback := ne $job $jobName }}
+{{- $restoredCluster := and (not $isForRollback) $restore.cluster }}
+{{- $restores := and (not $isCheck) $restoredCluster }}
+{{- $rollbackHook := $isCheck | ternary "pre-rollback" "post-rollback" }}
+{{- $alsoRollback := $restore.cluster | empty | ternary (print "," $rollbackHook) "" }}
 {{- $kind := dict }}
 {{- include "fencelock.kind" (dict "into" $kind "root" $ "component" $job) }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-{{ $job }}
-  {{- if $isCheck }}
+  name: {{ $name }}-{{ $jobName }}
+  {{- if $isForRollback }}
+  {{- include "fencelock.metadata" (list $ (dict "helm.sh/hook" $rollbackHook)) | nindent 2 }}
+  {{- else if $isCheck }}
   {{- include "fencelock.earlyMetadata" $ | nindent 2 }}
-    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook: pre-upgrade{{ $alsoRollback }}
     argocd.argoproj.io/hook: PreSync
   {{- else }}
-  {{- include "fencelock.metadata" (list $ (dict "helm.sh/hook" "post-install,post-upgrade,post-rollback")) | nindent 2 }}
+  {{- include "fencelock.metadata" (list $ (dict "helm.sh/hook" (print "post-install,post-upgrade" $alsoRollback))) | nindent 2 }}
     argocd.argoproj.io/hook: Sync # PostSync would wait for pods that only this Job makes ready.
   {{- end }}
     helm.sh/hook-delete-policy: before-hook-creation
@@ -134,7 +143,7 @@ spec:
             {{- if and $backup.schedule (not $backup.claim) }}
             - {{ print "--backup-size=" ($backup.size | required "backup.size has no value: set it, or use --reset-then-reuse-values instead of --reuse-values") | quote }}
             {{- end }}
-            {{- with $restore.cluster }}
+            {{- with $restoredCluster }}
             - --restore-cluster={{ . }}
             - {{ print "--restore-from=/backups/" ($restore.file | default "") | quote }}
             {{- range $restore.options }}
