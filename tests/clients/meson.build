@@ -39,12 +39,12 @@ test('client_identity', python,
     suite: 'cluster', protocol: 'exitcode', timeout: 600)
 # For conformance/README.md: the command, its environment, and what it needs.
 interpreters = {
-    'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
-    'asyncio': [['/usr/bin/python3', files('python/interpreter.py'), 'asyncio'], python_environment, [python_installed]],
-    'go': [[go_installed.full_path() / 'interpreter'], rig_environment, [go_installed]],
+    'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [python_installed]],
+    'asyncio': [['/usr/bin/python3', files('python/interpreter.py'), 'asyncio'], python_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [python_installed]],
+    'go': [[go_installed.full_path() / 'interpreter'], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [go_installed]],
     'c': [[c_interpreter.full_path()], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1', 'NO_LEAD': '1'}, [c_interpreter]],
-    'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment, [node_installed]],
-    'java': [java_interpreter, rig_environment, [java_tests]],
+    'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [node_installed]],
+    'java': [java_interpreter, rig_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [java_tests]],
 }
 foreach language, interpreter : interpreters
     test('conformance_' + language, python,

@@ -277,11 +277,11 @@ def others_see_the_value_of_a_hold(s):
 def observers_get_the_value_of_each_leader(s):
     client = s.client()
     election = client("elect", name=s.name, value="10.0.0.1:80").ok()
-    election.next("elected")
+    first = election.await_term()
     observer = client("observe", name=s.name)
     observer.next("leader").has(value="10.0.0.1:80")
     election("resign").ok()
-    token = election.next("elected").number("token")
+    token = election.await_term(after=first)
     while not (leader := observer.next("leader")).number("token"):
         pass
     leader.has(token=token, value="10.0.0.1:80")

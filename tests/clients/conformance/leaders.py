@@ -54,7 +54,7 @@ def lead_is_observed_and_excludes_an_election(s):
     election = other("elect", name=s.name).ok()
     s.await_waiters(other, 1)
     call("finish", how="check").ok()
-    election.next("elected")
+    election.await_term()
     s.await_waiters(other, 1)
     assert call.received("began") == []
     election("close").ok()

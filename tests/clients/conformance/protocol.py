@@ -3,6 +3,7 @@ import itertools
 import queue
 import subprocess
 import threading
+import time
 
 PATIENCE = 90  # seconds, for what must happen
 
@@ -63,6 +64,14 @@ class Command:
     @property
     def token(self):
         return self.ok().result.number("token")
+
+    def await_term(self, after=0):
+        """Polls an election until it leads with a token above `after`, and returns that token."""
+        deadline = time.monotonic() + PATIENCE
+        while not ((state := self("leads", need=0).ok().result).number("leads") and state.number("token") > after):
+            assert time.monotonic() < deadline, f"no leadership for: {self.text}"
+            time.sleep(0.02)
+        return state.number("token")
 
     def __call__(self, verb, **arguments):
         return self.interpreter(verb, of=self.number, **arguments)

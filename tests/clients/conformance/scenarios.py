@@ -124,7 +124,7 @@ def progress_keeps_a_lock_and_a_leadership(s):
     client = s.client()
     lock = s.acquire(client, max_hold=8000).ok()
     election = client("elect", name=f"{s.name}/leader", max_hold=8000).ok()
-    token = election.next("elected").number("token")
+    token = election.await_term()
     for _ in range(20):
         lock("progress").ok()
         election("progress").ok()
@@ -132,7 +132,7 @@ def progress_keeps_a_lock_and_a_leadership(s):
     lock("check", need=0).ok()
     election("leads", need=0).ok(leads=1, token=token)
     lock.next("lost").has(cause="no_progress")
-    election.next("deposed").has(cause="no_progress")
+    election.await_term(after=token)
     s.acquire(client, wait=MINUTE).ok()
     listed = s.service.operator("history", "--lost", s.name)["losses"]
     assert [loss["cause"] for loss in listed if loss["name"] == s.name] == ["no_progress"], listed
@@ -316,7 +316,6 @@ def an_option_without_effect_warns_once(s):
     client = s.client(lock_delay=1000)
     for _ in range(2):
         lease = s.acquire(client, lease=MINUTE).ok()
-        lease("progress").ok()
         lease("release").ok()
     lease_id = s.acquire(client, lease=MINUTE).ok().result["lease_id"]
     s.acquire(client, name=f"{s.name}/fast", fast=1).ok()  # the delay has its effect there
@@ -328,7 +327,18 @@ def an_option_without_effect_warns_once(s):
     s.wait_for(lambda: warnings("value"), "the log")
     [warning] = warnings("lock_?delay")
     assert "a lease" in warning
-    assert len(warnings(": progress")) == (0 if os.environ.get("SIGNAL_SAFE_PROGRESS") else 1)
+
+
+@scenario
+def a_lease_refuses_a_report_of_progress(s):
+    client = s.client()
+    lease = s.acquire(client, lease=MINUTE).ok()
+    for each in lease, s.acquire(client, lease_id=lease.result["lease_id"]).ok():
+        if os.environ.get("SIGNAL_SAFE_PROGRESS"):
+            each("progress").ok()
+        else:
+            assert "extend" in each("progress").answer().get("message", "").lower()
+    lease("release").ok()
 
 
 @scenario
@@ -356,7 +366,7 @@ def closing_notifies_holders_and_ends_calls(s):
     assert client("state").ok().result["state"] in ("connected", "disconnected")
     s.wait_for(lambda: client("state").ok().result["state"] == "connected", "the state")
     election = client("elect", name=f"{s.name}/leader").ok()
-    election.next("elected")
+    election.await_term()
     wait, watch = s.acquire(client, wait="forever"), client("watch", name=s.name)
     watch.next("event")
     s.await_waiters(other, 1)
@@ -365,7 +375,6 @@ def closing_notifies_holders_and_ends_calls(s):
         lock("check", need=0).fails("LockLost", cause="client_closed")
         lock.next("lost").has(cause="client_closed")
         assert lock("release").answer().get("type") in (None, "LockLost")
-    election.next("deposed").has(cause="client_closed")
     election("leads", need=0).ok(leads=0)
     election("close").ok()
     for call in wait, watch, s.acquire(client), client("describe", name=s.name):
@@ -569,7 +578,7 @@ def leaders_follow_each_other_and_are_observed(s):
     observer.next("leader").has(client="", token=0)
 
     def next_leader(election, name):
-        token = election.next("elected").number("token")
+        token = election.await_term()
         election("leads", need=0).ok(leads=1, token=token)
         while not (leader := observer.next("leader")).number("token"):
             pass
@@ -587,45 +596,28 @@ def leaders_follow_each_other_and_are_observed(s):
     token = next_leader(b, "b")
     s.await_waiters(outsider, 1)
     s.force_release(token)
-    b.next("deposed").has(cause="force_release")
     next_leader(a, "a")
+    s.wait_for(lambda: not b("leads", need=0).ok().result.number("leads"), "the loss")
     a("close").ok()
     next_leader(b, "b")
     b("close").ok()
     observer.next("leader").has(client="", token=0)
     observer("cancel").ok()
     observer.fails("Cancelled")
-    assert a.received("deposed") == []
 
 
-@scenario
-def on_loss_stops_a_slow_on_elected_and_on_deposed_runs_once(s):
-    election = s.client()("elect", name=s.name, slow=1)
-    if election.answer().get("type") == "Unsupported":
-        return
-    awaits = election.ok().result.number("awaits")
-    expected = ["deposed", "loss", "returned", "loss"] if awaits else ["loss", "returned", "deposed", "loss"]
-    s.force_release(election.next("elected").number("token"))
-    expected.append("returned")  # of the next term, whose work is already stopped
-    found = [election.next("listener")["name"] for _ in expected]
-    assert found == expected, found
-
-
-@scenario
-def a_close_stops_a_slow_on_elected_and_waits_for_it(s):
+def callbacks_report_each_term_and_its_loss(s):
     client = s.client()
-    election = client("elect", name=s.name, slow=1)
-    if election.answer().get("type") == "Unsupported":
-        return
-    election.ok().next("elected")
-    rival = s.acquire(s.client(), wait="forever")
-    s.await_waiters(client, 1)
-    close = client("close")
-    rival.ok()
-    found = [line["name"] for line in election.received("listener")]
-    assert found in (["deposed", "loss", "returned"], ["deposed", "loss", "returned", "loss"]), found
-    close.ok()
-    assert "deposed" not in [line["name"] for line in election.received("listener")]
+    election = client("elect", name=s.name).ok()
+    s.force_release(election.next("elected").number("token"))
+    election.next("deposed").has(cause="force_release")
+    election.next("elected")
+    election("resign").ok()
+    election.next("elected")
+    client("close").ok()
+    election.next("deposed").has(cause="client_closed")
+    assert election.received("deposed") == []
+    election("close").ok()
 
 
 @scenario
@@ -635,7 +627,7 @@ def an_election_reports_its_errors_and_continues(s):
     election = s.client(credential=None, credential_file=secret, ttl=SHORT_TTL)("elect", name=s.name, listen=1).ok()
     election.next("failed").has(type="PermissionDenied")
     secret.write_text(s.service.credential)
-    election.next("elected")
+    election.await_term()
 
 
 @scenario
@@ -663,6 +655,6 @@ def a_throw_away_node_makes_locks_busy_and_lost(s):
     s.acquire(s.client(**plain, timeout=300)).fails("Unavailable")
 
 
-OF_LEAD = [] if os.environ.get("NO_LEAD") else leaders.SCENARIOS
+OF_LEAD = [callbacks_report_each_term_and_its_loss] if os.environ.get("NO_LEAD") else leaders.SCENARIOS
 main(stalls.SCENARIOS + routine.SCENARIOS + OF_LEAD + SCENARIOS + closing.SCENARIOS + kinds.SCENARIOS
      + forcing.SCENARIOS)

@@ -173,7 +173,7 @@ class Clusters(Case):
         election = client("elect", name="us/job", listen=1).ok()
         us.create()
         self.eu.tool("placement", "replace", "us", Site(self).restore(backup).grpc, "--old-ttl", "0")
-        token = election.next("elected").number("token")
+        token = election.await_term()
         self.assertGreater(token, before)
         events_until(watch, token=token)
 

@@ -17,7 +17,9 @@ A player reads lines of fields with tabs between them, and answers each with one
                                       in the block of its retry loop
     grant KEY NAME TOKEN              a token without a lock
     release KEY
-    token KEY | await_loss KEY | check KEY
+    token KEY | check KEY
+    await_loss KEY                    without telling the work, as is_valid() would
+    is_valid KEY                      answers 1 or 0. Only if the language's plan has HAS_IS_VALID
     last_commit                       the field of the latest "lost"
     last_loss                         its message
     last_refusal                      the message of the latest "fence"
@@ -275,6 +277,22 @@ class Retry:
         self.assert_payments(10)
 
 
+class Validity:
+    def test_a_block_that_was_told_that_its_lock_is_invalid_has_not_finished(self):
+        self.enter_block()
+        self.assertEqual(self.pay("held", 1), "ok")
+        self.lose("held", "account/7")
+        self.expect("0", "is_valid", "held")
+        self.expect_loss("committed", "return")
+
+    def test_a_block_that_was_always_told_that_its_lock_is_valid_has_finished(self):
+        self.enter_block()
+        self.expect("1", "is_valid", "held")
+        self.assertEqual(self.pay("held", 1), "ok")
+        self.lose("held", "account/7")
+        self.expect("lost after commit", "return")
+
+
 def retry_example(language):
     return next(number for number, code in enumerate(plans.examples(language)) if "account/7" in code)
 
@@ -284,7 +302,8 @@ def fenced_plan(language):
         for name in names:
             bases = [cases.Cases, Habits, STORE_CASES[name]] + [cases.ConnectionCases] * is_connection
             bases += [session_cases.SessionCases] * (driver in ("sqlalchemy-session", "sqlalchemy-async"))
-            bases += [Retry] * (driver in plans.of(language).RETRYING)
+            if driver in plans.of(language).RETRYING:
+                bases += [Retry] + [Validity] * getattr(plans.of(language), "HAS_IS_VALID", False)
             bases += [claim_cases.WriteLockCases] * (name == "sqlite")
             yield driver, name, bases, examples
 

@@ -18,8 +18,8 @@ from cluster.torture.life_cycle.stage import COMMANDS, Stage
 
 CONCURRENT_PLAYS = 48  # they mostly sleep
 STORIES_PER_RULE = 2
-COUNTED = {"block": "blocks", "hold": "holds", "on_lost": "lost locks", "on_elected": "leaderships",
-           "on_deposed": "lost leaderships", "on_error": "errors of candidates", "term": "terms of lead",
+COUNTED = {"block": "blocks", "hold": "holds", "on_lost": "lost locks", "elect": "elections",
+           "on_error": "errors of candidates", "term": "terms of lead",
            "force": "releases by force"}
 
 

@@ -2,7 +2,7 @@
 
 No rule measures a duration, so a busy machine can hide a fault, but cannot cause an alarm. Whatever must happen
 eventually is awaited by the stage (play.py), which records what it has waited for in vain."""
-from cluster.torture.life_cycle.programs import ELECTIONS, FAST, LONG
+from cluster.torture.life_cycle.programs import FAST, LONG
 from cluster.torture.life_cycle.story import NEVER
 
 FORCED = "taken by an operator"
@@ -18,8 +18,8 @@ class Judge:
 
     def faults(self):
         """Pairs of a broken rule and the span that shows it."""
-        rules = (self.progress, self.results, self.blocks, self.notices, self.starts, self.one_at_a_time,
-                 self.two_holders, self.early_releases, self.terms, self.ends_of_lead, self.forces)
+        rules = (self.progress, self.results, self.blocks, self.notices, self.two_holders, self.early_releases,
+                 self.terms, self.ends_of_lead, self.forces)
         return [fault for rule in rules for fault in rule()]
 
     def progress(self):
@@ -52,36 +52,6 @@ class Judge:
         for call in self.find("lock"):
             if len(self.find("on_lost", of=call.key)) > 1:
                 yield "a loss is reported twice", call
-        for name in ELECTIONS:
-            for extra in self.find("on_deposed", of=name)[len(self.find("grant", name=name)):]:
-                yield "on_deposed runs more often than the election has led", extra
-
-    def starts(self):
-        for start in self.find("on_elected"):
-            if start.is_on_loop and any(void.begin < start.begin for void in self.find("void", token=start.token)):
-                yield "on_elected starts although its leadership is lost", start
-            if len(self.find("on_elected", token=start.token)) > 1:
-                yield "on_elected runs twice for one leadership", start
-
-    def overtakes_at_close(self, listener):
-        """At a close, Java's listeners overtake their own leadership's on_elected after half a second. On a busy
-        machine, that can be before on_elected has reported its start."""
-        return self.package == "java" and any(close.begin < listener.begin for close in self.find("close"))
-
-    def one_at_a_time(self):
-        for name in ELECTIONS:
-            for start in self.find("on_elected", of=name):
-                for earlier in self.find("on_elected", "on_deposed", "on_loss", of=name):
-                    if not earlier.begin < start.begin < earlier.end:
-                        continue
-                    if earlier.what == "on_elected":
-                        yield "two on_elected run at once", start
-                    elif start.is_valid == "1" and not self.overtakes_at_close(earlier):
-                        yield f"on_elected starts while {earlier.what} of an earlier leadership runs", start
-            works = self.find("work", of=name)
-            for earlier, later in zip(works, works[1:]):
-                if later.begin < earlier.end and not self.is_given_up(name, later.begin):
-                    yield "two copies of the leader's work run at once", later
 
     def two_holders(self):
         for run in self.find("block", "hold", is_valid_at_end="1"):
@@ -96,13 +66,6 @@ class Judge:
             has_time_limit = call.max_hold != "0" or 0 < int(call.lease) < LONG
             if self.passed_on(block) < block.end and not has_time_limit and not self.closes(call):
                 yield "a lock is passed on while its block runs", block
-        for work in self.find("work"):
-            [election], [start] = self.find("elect", of=work.of), self.find("on_elected", token=work.token)[:1]
-            ended = self.passed_on(work)
-            is_excused = (election.max_hold != "0" or start.is_valid == "0" or self.is_given_up(work.of, ended)
-                          or self.package == "java" and self.is_closed_by_listener(work.of))
-            if ended < work.end and not is_excused:
-                yield "a leadership is passed on while its work runs", work
 
     def terms(self):
         terms = self.find("term")
@@ -161,10 +124,3 @@ class Judge:
 
     def closes(self, span):
         return any(span.key in close.inside.split(",") for close in self.find("close"))
-
-    def is_closed_by_listener(self, election):
-        return any(map(self.closes, self.find("on_elected", "on_deposed", "on_loss", "on_error", of=election)))
-
-    def is_given_up(self, election, before):
-        """No listener follows, and the program may have stopped the work of an earlier leadership only."""
-        return any(call.begin < before for call in self.find("resign", "leave", of=election))

@@ -15,16 +15,6 @@ BLOCK = {
                      "result": "ok"}),
     "on_lost": (8, 9, {"of": "lock"}),
 }
-TERMS = {
-    "elect": (0, 1, {"of": "e", "max_hold": "0", "result": "ok"}),
-    "grant1": (1, 4, {"name": "e", "token": "1", "cause": FORCED}),
-    "on_elected1": (2, 6, {"of": "e", "token": "1", "is_valid": "1"}),
-    "work1": (3, 5, {"of": "e", "token": "1"}),
-    "on_deposed1": (7, 8, {"of": "e"}),
-    "grant2": (9, 15, {"name": "e", "token": "2"}),
-    "on_elected2": (10, 14, {"of": "e", "token": "2", "is_valid": "1", "is_on_loop": "1"}),
-    "work2": (11, 13, {"of": "e", "token": "2"}),
-}
 LEAD = {
     "lead": (0, 9, {"max_hold": "0", "cancel": "50", "result": "ok"}),
     "term1": (1, 3, {"token": "1", "stops": "1"}),
@@ -41,14 +31,6 @@ FORGERIES = {
     "a lock is valid although the cluster has passed it on": (BLOCK, {"grant": {"end": 3}, "lock": {"max_hold": "50"}}),
     "a lock is passed on while its block runs": (BLOCK, {"grant": {"end": 4.5}}),
     "a close waits for nothing": (BLOCK | {"stuck": (9, 9, {"fault": "a close waits for nothing"})}, {}),
-    "two on_elected run at once": (TERMS, {"on_elected1": {"end": 12}}),
-    "two copies of the leader's work run at once": (TERMS, {"work1": {"end": 12}}),
-    "on_elected starts while on_deposed of an earlier leadership runs": (TERMS, {"on_deposed1": {"end": 12}}),
-    "on_elected starts although its leadership is lost": (TERMS | {"void": (9, 9, {"token": "2"})}, {}),
-    "on_elected runs twice for one leadership": (TERMS | {"on_elected3": (16, 17, TERMS["on_elected2"][2])}, {}),
-    "on_deposed runs more often than the election has led":
-        (TERMS | {f"on_deposed{i}": (16, 17, {"of": "e"}) for i in (2, 3)}, {}),
-    "a leadership is passed on while its work runs": (TERMS, {"grant2": {"end": 12}}),
     "two terms of lead share a time or a token": (LEAD, {"term1": {"end": 6}}),
     "lead tells its work twice to stop": (LEAD, {"term1": {"stops": "2"}}),
     "lead ends before its work": (LEAD, {"lead": {"end": 6}}),
@@ -71,8 +53,7 @@ def broken_rules(spans, changes, package="python"):
 
 class Stories(unittest.TestCase):
     def test_right_stories_break_no_rule(self):
-        self.assertEqual(broken_rules(BLOCK | TERMS | {"grant": (2, 7, {"name": "a", "token": "9"})},
-                                      {"block": {"token": "9"}}), set())
+        self.assertEqual(broken_rules(BLOCK, {}), set())
         self.assertEqual(broken_rules(LEAD, {}), set())
         self.assertEqual(broken_rules(FORCE, {"grant": {"cause": FORCED}}), set())
 
@@ -80,12 +61,6 @@ class Stories(unittest.TestCase):
         for rule, (spans, changes) in FORGERIES.items():
             with self.subTest(rule):
                 self.assertEqual(broken_rules(spans, changes), {rule})
-
-    def test_only_a_close_in_java_lets_a_listener_overtake(self):
-        rule = "on_elected starts while on_deposed of an earlier leadership runs"
-        for package, closed, is_broken in ("java", 9, False), ("java", 11, True), ("python", 9, True):
-            spans = TERMS | {"close": (closed, 16, {"result": "ok"}), "on_deposed2": (9.5, 12, {"of": "e"})}
-            self.assertEqual(rule in broken_rules(spans, {}, package), is_broken)
 
     def test_only_a_close_lets_lead_in_go_return_a_conflict_of_modes(self):
         conflict = {"lead": {"cancel": "-1", "result": "ModeConflict"}}

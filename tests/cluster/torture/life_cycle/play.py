@@ -15,12 +15,11 @@ LAST = "last"  # once the watch has reported this name, it has reported all earl
 # The more specific ones come first: each can keep the later ones from ending.
 ENDLESS = {
     "notice": "a loss is never reported",
-    "work": "nothing stops the leader's work",
     "term": "nothing stops the work of lead",
     "close": "a close waits for nothing",
     **{what: f"{what} never ends" for what in (
-        "force", "resign", "leave", "elect", "block", "hold", "lock", "on_lost", "on_elected", "on_deposed", "on_loss",
-        "on_error", "on_state", "actor", "lead")}}
+        "force", "resign", "leave", "elect", "block", "hold", "lock", "on_lost", "on_error", "on_state", "actor",
+        "lead")}}
 
 
 class Stuck(Exception):
@@ -73,9 +72,7 @@ class Play:
         self.wait(lambda: not self.open("actor"), self.endless)
         since = time.monotonic()
         for name in ELECTIONS:
-            self.wait(lambda name=name: self.has_led(name, since), lambda name=name: (
-                "a leadership is held, but on_elected does not start" if self.open("grant", name=name)
-                else "an election never leads again"))
+            self.wait(lambda name=name: self.has_led(name, since), lambda: "an election never leads again")
         self.wait(lambda: all(call.cancel == "-1" for call in self.open("lead")), lambda: "a cancelled lead never ends")
         self.wait(lambda: not self.open("lead") or self.has_begun("term", LED, since), lambda: "lead never leads again")
         self.await_releases("a lock stays held after its release")
@@ -84,7 +81,7 @@ class Play:
         find = self.story.find
         if find("close") or find("leave", of=name) or not find("elect", of=name):
             return True
-        return self.has_begun("on_elected", name, since)
+        return any(grant.end > since for grant in find("grant", name=name))
 
     def has_begun(self, what, name, since):
         find = self.story.find

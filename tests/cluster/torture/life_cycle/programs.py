@@ -5,8 +5,8 @@ A program has one client, and actors that run concurrently. An actor, a block an
     sleep    waits                                      busy     the same, but blocks an event loop
     work     checks the innermost lock again and again  throw    raises the program's own error
     lock     acquires, runs `body`, and releases        close    closes the client
-    elect    becomes a candidate                        resign   stops the leader's work, and resigns
-    abort    ends the work of a program that is stuck   leave    the same, but closes the election
+    elect    becomes a candidate                        resign   gives up the leadership
+    abort    ends the work of a program that is stuck   leave    closes the election
     lead     calls lead() in the background             force    releases the innermost lock by force
 """
 import dataclasses
@@ -104,13 +104,8 @@ class Maker:
             on_lost=self.extras([OF_LISTENERS] if taken != [OF_LISTENERS] else []))
 
     def election(self, name):
-        """The manual's styles of work: a thread that on_deposed stops, work inside on_elected that on_loss stops, and
-        work inside on_elected that polls is_leader. The steps of a listener follow its start or stop of the work."""
-        roles = "on_elected", "on_deposed", "on_loss", "on_error"
-        listeners = {role: self.extras([OF_LISTENERS], name) for role in roles}
-        return step("elect", name=name, style=self.pick("thread", "inside", "poll"), is_async=self.often(.7),
-                    ms=self.pick(0, 300, LONG, LONG, LONG), poll=self.pick(30, 100, 500), cleanup=self.moment(),
-                    max_hold=self.pick(250, 900) if self.uses("max_hold", .4) else 0, **listeners)
+        return step("elect", name=name, is_async=self.often(.7), on_error=self.extras([OF_LISTENERS], name),
+                    max_hold=self.pick(250, 900) if self.uses("max_hold", .4) else 0)
 
     def candidate(self, name):
         steps = [step("sleep", ms=self.moment()), self.election(name)]

@@ -2,10 +2,9 @@
 
     source   `what`
     player   an actor, and its calls: actor, lock, force, lead, elect, resign, leave, close
-             code under a lock: block, hold, work (of an election), term (of lead)
+             code under a lock: block, hold, term (of lead)
              notice: a holder waits for its loss listener
-             listeners: on_lost, on_elected, on_deposed, on_loss, on_error, on_state
-             void: an event loop has seen that the leadership with this token is lost
+             listeners: on_lost, on_error, on_state
     watch    grant, until the end of that hold. The watch learns of both late, and never early
     stage    rival, from after its grant; stuck: the stage has waited in vain
 """

@@ -10,6 +10,7 @@ from rig import PATIENCE
 TIMEOUT_MS = 30_000  # of a client that has enough time to clean up
 LEADS_NEED_MS = 500
 CHECK_INTERVAL = 0.5
+POLL_INTERVAL = 0.05  # of a candidate that does not lead yet
 
 
 class Cluster:
@@ -89,13 +90,11 @@ class Application:
 class Use:
     """Waits for a grant, checks the hold until `may_release` is set, and releases it."""
 
-    def __init__(self, application, name, request, command, loss_event):
+    def __init__(self, application, name, request, command):
         self.application, self.cluster, self.name = application, application.cluster, name
         self.request, self.command = request, command
         self.ending = None  # the command that releases the hold
         self.answered, self.may_release = asyncio.Future(), asyncio.Event()
-        self.notice = command.first[loss_event]
-        self.notice.add_done_callback(self.note_loss)
         self.task = asyncio.create_task(self.run())
 
     async def run(self):
@@ -119,21 +118,7 @@ class Use:
             await self.await_notice()
 
     async def await_notice(self):
-        """A listener need not run once the application itself has ended the hold or the client."""
-        began = monotonic()
-        while not self.notice.done() and not self.cluster.is_overdue(began):
-            if self.has_left():
-                return
-            await asyncio.wait([self.notice], timeout=CHECK_INTERVAL)
-        self.request.is_notice_due = True
-        if not self.has_left():
-            await self.check()
-
-    def has_left(self):
-        return self.application.closing is not None or self.ending is not None
-
-    def note_loss(self, _):
-        self.request.notified_at = monotonic()
+        """An election is polled, and gets no notice of a loss."""
 
     def give_up(self):
         self.request.given_up_at = min(self.request.given_up_at, monotonic())
@@ -149,7 +134,26 @@ class Acquire(Use):
         request = Request(application.name, kind, bool(options.get("shared")), has_application_id,
                           could_clean_up=application.can_clean_up)
         command = application.client("acquire", name=name, lease_id=self.lease_id, **options)
-        super().__init__(application, name, request, command, "lost")
+        super().__init__(application, name, request, command)
+        self.notice = command.first["lost"]
+        self.notice.add_done_callback(self.note_loss)
+
+    async def await_notice(self):
+        """A listener need not run once the application itself has ended the hold or the client."""
+        began = monotonic()
+        while not self.notice.done() and not self.cluster.is_overdue(began):
+            if self.has_left():
+                return
+            await asyncio.wait([self.notice], timeout=CHECK_INTERVAL)
+        self.request.is_notice_due = True
+        if not self.has_left():
+            await self.check()
+
+    def has_left(self):
+        return self.application.closing is not None or self.ending is not None
+
+    def note_loss(self, _):
+        self.request.notified_at = monotonic()
 
     async def await_token(self):
         answer = await self.cluster.answer(self.command)
@@ -182,13 +186,19 @@ class Candidacy(Use):
     def __init__(self, application, name, kind, wait):
         self.wait_ms = wait
         command = application.client("elect", name=name, listen=1)
-        super().__init__(application, name, Request(application.name, kind), command, "deposed")
+        super().__init__(application, name, Request(application.name, kind), command)
 
     async def await_token(self):
         self.note_error(await self.cluster.answer(self.command))
-        elected = self.command.first["elected"]
-        await asyncio.wait([elected], timeout=self.wait_ms / 1000)
-        return int(elected.result()["token"]) if elected.done() and not self.request.error else 0
+        deadline = monotonic() + self.wait_ms / 1000
+        while not self.request.error and self.ending is None:
+            answer = await self.cluster.answer(self.command("leads", need=0))
+            if answer.get("leads") == "1" and int(answer["token"]):
+                return int(answer["token"])
+            if monotonic() > deadline:
+                break
+            await asyncio.sleep(POLL_INTERVAL)
+        return 0
 
     async def check(self):
         for need_ms in LEADS_NEED_MS, 0:

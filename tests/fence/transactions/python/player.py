@@ -99,7 +99,10 @@ class Player:
         return self.locks[key].token
 
     def await_loss(self, key):
-        wait_for(lambda: not self.locks[key].is_valid(), "the loss")
+        wait_for(lambda: not self.locks[key].remaining, "the loss")
+
+    def is_valid(self, key):
+        return int(self.locks[key].is_valid())
 
     def last_loss(self):
         return str(self.latest_loss)

@@ -61,7 +61,7 @@ async def run_block(form, lock, body):
         with contextlib.ExitStack() as stack:
             await body(stack.enter_context(lock))
     else:
-        with wrapped() if form == 3 else lock.acquire() if form == 4 else lock as hold:
+        with wrapped() if form == 3 else lock as hold:
             await body(hold)
 
 
@@ -92,27 +92,9 @@ async def run_async_block(form, lock, body):
             await body(hold)
 
 
-class Work:
-    is_stopped = is_done = False
-
-
-class Candidate:
-    election = work = None
-    has_given_up = False
-
-    def leads(self, token=None):
-        return self.election is None or self.election.is_leader() and token in (None, self.election.token)
-
-    async def stop_work(self, waits):
-        if work := self.work:
-            work.is_stopped = True
-            while waits and not work.is_done:
-                await sleep(20)
-
-
 class Play:
     def __init__(self, prefix, options):
-        self.prefix, self.candidates, self.tasks, self.is_aborted = prefix, {}, [], False
+        self.prefix, self.elections, self.tasks, self.is_aborted = prefix, {}, [], False
         self.client = (fencelock.aio.Client if is_on_loop() else fencelock.Client)(
             sys.argv[2], name=prefix, ttl=options["ttl"] / 1000, timeout=options["timeout"] / 1000,
             background_release=options["background_release"],
@@ -146,9 +128,9 @@ class Play:
             await self.run(steps, [])
         self.log("end", key)
 
-    def listener(self, what, of, steps, is_async, first=None, fields=lambda _: {}):
+    def listener(self, what, of, steps, is_async, first=None):
         async def listen(argument):
-            with self.span(what, of=of, **fields(argument)) as (key, _), contextlib.suppress(fencelock.Error):
+            with self.span(what, of=of) as (key, _), contextlib.suppress(fencelock.Error):
                 if first:
                     await first(argument)
                 await self.run(steps, [key])
@@ -164,9 +146,6 @@ class Play:
 
     async def do_busy(self, step, *_):
         time.sleep(step["ms"] / 1000)
-        for candidate in list(self.candidates.values()):
-            if (token := candidate.election and candidate.election.token) and not candidate.leads() and is_on_loop():
-                self.log("begin", f"void{next(numbers)}", what="void", token=token)
 
     async def do_work(self, step, _inside, hold):
         until = time.monotonic() + step["ms"] / 1000
@@ -186,13 +165,10 @@ class Play:
             await self.client.aclose() if is_on_loop() else self.client.close()
 
     async def do_resign(self, step, inside, _hold):
-        candidate = self.candidates.get(step["name"])
-        if candidate and candidate.election:
+        if election := self.elections.get(step["name"]):
             with self.span(step["do"], of=step["name"], inside=",".join(inside)):
-                candidate.has_given_up = True
-                await candidate.stop_work(waits=True)
                 method = ("a" if is_on_loop() else "") + ("resign" if step["do"] == "resign" else "close")
-                await result_of(getattr(candidate.election, method)())
+                await result_of(getattr(election, method)())
 
     do_leave = do_resign
 
@@ -284,37 +260,11 @@ class Play:
                 raise Own
 
     async def do_elect(self, step, *_):
-        name, style = step["name"], step["style"]
-        candidate = self.candidates[name] = Candidate()
-
-        async def start(token):
-            candidate.work = Work()
-            work = self.lead(step, candidate, candidate.work, token)
-            self.concurrently(work) if style == "thread" else await work
-
-        def listener(role, *more):
-            return self.listener(role, name, step[role], step["is_async"], *more)
-
-        with self.span("elect", of=name, style=style, max_hold=step["max_hold"]):
-            candidate.election = self.client.election(
-                f"{self.prefix}/{name}", max_hold=step["max_hold"] / 1000, on_error=listener("on_error"),
-                on_elected=listener("on_elected", start, lambda token: {
-                    "token": token, "is_valid": candidate.leads(token), "is_on_loop": is_on_loop() or ""}),
-                on_deposed=listener("on_deposed", style == "thread" and (lambda _: candidate.stop_work(waits=True))),
-                on_loss=listener("on_loss", style == "inside" and (lambda _: candidate.stop_work(waits=False))))
-
-    async def lead(self, step, candidate, work, token):
-        def continues():
-            is_lost = (step["style"] == "poll" and not candidate.leads()
-                       or candidate.has_given_up and not candidate.leads(token))
-            return not (work.is_stopped or is_lost or self.is_aborted) and time.monotonic() < until
-
-        until = time.monotonic() + step["ms"] / 1000
-        with self.span("work", of=step["name"], token=token):
-            while continues():
-                await sleep(step["poll"])
-            await sleep(step["cleanup"])
-        work.is_done = True
+        name = step["name"]
+        with self.span("elect", of=name, max_hold=step["max_hold"]):
+            self.elections[name] = self.client.election(
+                f"{self.prefix}/{name}", max_hold=step["max_hold"] / 1000,
+                on_error=self.listener("on_error", name, step["on_error"], step["is_async"]))
 
 
 def play_on_loop(prefix, options, started):
