@@ -42,6 +42,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'run/keeper.c',
     'run/lease.c',
     'run/lock_request.c',
+    'run/notify_relay.c',
     'run/release.c',
     'run/run.c',
     'run/supervisor.c',

@@ -128,6 +128,16 @@ static pid_t parent_of(pid_t pid)
     return parent;
 }
 
+bool descendants_include(pid_t pid)
+{
+    for (int depth = 0; depth < DEPTH_MAX && pid > 0; depth++) {
+        pid = parent_of(pid);
+        if (pid == getpid())
+            return true;
+    }
+    return false;
+}
+
 /* ---- Processes that refuse signals ---- */
 
 /* Our own folder in the cgroup v2 hierarchy. */

@@ -20,6 +20,8 @@ struct descendants {
 
 /* False: /proc does not list children, so that these functions do not work. */
 bool descendants_can_be_listed(void);
+/* Whether this process is a descendant. False if it has already been reaped. */
+bool descendants_include(pid_t pid);
 /* Reaps processes, and raises SIGCHLD (blocked, read from a signalfd) if there may be more. True:
  * no descendant is left. */
 bool descendants_have_ended(struct descendants *d);

@@ -1,6 +1,7 @@
 /* `fencelock run`: runs a command under a lock. This is the main process (supervisor.h): it
  * forwards signals to the command and exits as the command does. */
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
@@ -17,6 +18,7 @@
 #include "cli/cli.h"
 #include "cli/printing.h"
 #include "cli/run/descendants.h"
+#include "cli/run/notify_relay.h"
 #include "cli/run/supervisor.h"
 
 #define TTL_MS_DEFAULT 10000u
@@ -28,24 +30,45 @@ struct main_process {
     pid_t child;    /* the process at its other end */
     int signals;
     bool is_subreaper;
-    pid_t command; /* 0: the lock is not granted yet */
+    bool has_forwarded_suspend; /* and no SIGCONT since */
+    pid_t command;              /* 0: the lock is not granted yet */
     char session[sizeof((struct run_message *)0)->session];
 };
 
 /* ---- Signals ---- */
 
-/* Blocks signals and returns a signalfd for them. Does not block signals that stop a process, since
- * the shell must see that the main process is stopped. */
+/* Whether a shell may be waiting to see this process stop after ^Z. That takes a terminal, and a
+ * shell above us in its session. A service has no terminal, and under `ssh -t` we lead the session.
+ */
+static bool has_job_control(void)
+{
+    int terminal;
+
+    if (getsid(0) == getpid())
+        return false;
+    terminal = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (terminal < 0)
+        return errno != ENXIO;
+    close(terminal);
+    return true;
+}
+
+/* Blocks signals and returns a signalfd for them. Under job control, it does not block signals that
+ * stop a process, since the shell must see that the main process is stopped. Elsewhere those are
+ * the command's: Sidekiq, Gunicorn and HAProxy take orders by them. */
 static int open_signalfd(sigset_t *ret_old_mask)
 {
-    static const int own[] = {SIGTSTP, SIGTTIN, SIGTTOU, SIGCONT, SIGSEGV,
-                              SIGBUS,  SIGFPE,  SIGILL,  SIGABRT};
+    static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL};
+    static const int of_jobs[] = {SIGTSTP, SIGTTIN, SIGTTOU, SIGCONT};
     struct sigaction action;
     sigset_t taken;
 
     sigfillset(&taken);
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
         sigdelset(&taken, own[i]);
+    if (has_job_control())
+        for (size_t i = 0; i < FL_ARRAY_LEN(of_jobs); i++)
+            sigdelset(&taken, of_jobs[i]);
     sigprocmask(SIG_BLOCK, &taken, ret_old_mask);
     /* A signalfd would also deliver signals that the caller ignores, as nohup does. */
     for (int i = 1; i <= SIGRTMAX; i++)
@@ -55,7 +78,25 @@ static int open_signalfd(sigset_t *ret_old_mask)
     return signalfd(-1, &taken, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-static void forward_signals(const struct main_process *process)
+/* The terminal sends ^Z to the command itself. SIGCONT only has to undo a signal that we have
+ * forwarded, and would otherwise follow each SIGTERM from systemd or timeout(1). */
+static bool should_forward(struct main_process *process, const struct signalfd_siginfo *info)
+{
+    bool was_suspended = process->has_forwarded_suspend;
+
+    if (info->ssi_signo == SIGCONT) {
+        process->has_forwarded_suspend = false;
+        return was_suspended;
+    }
+    if (!run_is_suspending((int)info->ssi_signo))
+        return true;
+    if (info->ssi_code == SI_KERNEL)
+        return false;
+    process->has_forwarded_suspend = true;
+    return true;
+}
+
+static void forward_signals(struct main_process *process)
 {
     struct descendants orphans = {0}; /* PID 1 of a container must reap all orphans */
     struct signalfd_siginfo info;
@@ -71,7 +112,7 @@ static void forward_signals(const struct main_process *process)
 
         if (signal == SIGCHLD)
             descendants_have_ended(&orphans);
-        else
+        else if (should_forward(process, &info))
             send(process->supervisor, &message, sizeof message, MSG_NOSIGNAL | MSG_DONTWAIT);
     }
 }
@@ -154,23 +195,28 @@ static void note_grant(struct main_process *process, const struct run_message *r
     memcpy(process->session, ready->session, sizeof process->session);
 }
 
-static int follow_supervisor(struct main_process *process)
+/* Returns the wait status to exit with. */
+static int follow_supervisor(struct main_process *process, struct notify_relay *relay)
 {
-    struct pollfd polled[] = {{.fd = process->supervisor, .events = POLLIN},
-                              {.fd = process->signals, .events = POLLIN}};
     const struct run_message go = {.type = RUN_GO}, flushed = {.type = RUN_FLUSHED};
     struct run_message message;
 
     for (;;) {
-        if (poll(polled, 2, -1) < 0)
+        struct pollfd polled[] = {{.fd = process->supervisor, .events = POLLIN},
+                                  {.fd = process->signals, .events = POLLIN},
+                                  notify_relay_pollfd(relay)};
+
+        if (poll(polled, FL_ARRAY_LEN(polled), -1) < 0)
             continue;
         forward_signals(process); /* first: RUN_GO and RUN_FLUSHED must not overtake a signal */
+        if (polled[2].revents != 0)
+            notify_relay_step(relay);
         if (polled[0].revents == 0)
             continue;
         if (!receive_message(process->supervisor, &message))
-            return kill_command_tree(process);
+            return EXIT_STATUS(kill_command_tree(process));
         if (message.type == RUN_ENDED)
-            return exit_like(reap_child(process, &message));
+            return reap_child(process, &message);
         if (message.type == RUN_READY)
             note_grant(process, &message);
         send(process->supervisor, message.type == RUN_READY ? &go : &flushed, sizeof go,
@@ -178,8 +224,8 @@ static int follow_supervisor(struct main_process *process)
     }
 }
 
-/* The new process closes `inherited` (-1: none), the socket by which our own parent notices our
- * end. False: see errno. */
+/* The new process closes `inherited` (-1: none), a socket by which others notice our end. False:
+ * see errno. */
 static bool start_child(struct main_process *process,
                         void (*run)(const struct run_options *options, int parent), int inherited)
 {
@@ -251,7 +297,11 @@ static bool has_children(void)
 static int run_main_process(struct run_options *options)
 {
     struct main_process process = {.options = options};
+    struct notify_relay relay = NOTIFY_RELAY_OFF;
     bool needs_guard = has_children();
+    /* A daemon that is left running outlives our socket, and is the service's real main process. */
+    bool needs_relay = options->leftovers != LEFTOVERS_LEAVE;
+    int status;
 
     if (!descendants_can_be_listed())
         return cli_error("cannot list child processes, which is necessary to stop the command if "
@@ -259,9 +309,18 @@ static int run_main_process(struct run_options *options)
                          "CONFIG_PROC_CHILDREN");
     process.signals = open_signalfd(&options->command_mask);
     process.is_subreaper = !needs_guard && prctl(PR_SET_CHILD_SUBREAPER, 1) == 0;
-    if (process.signals < 0 || !start_child(&process, needs_guard ? run_guard : supervisor_run, -1))
-        return cli_error("cannot start: %s", strerror(errno));
-    return follow_supervisor(&process);
+    if (needs_relay && !notify_relay_open(&relay))
+        status =
+            EXIT_STATUS(cli_error("cannot open a socket for the command's notifications to "
+                                  "systemd: %s. Allow AF_UNIX in the unit, or unset NOTIFY_SOCKET",
+                                  strerror(errno)));
+    else if (process.signals < 0 ||
+             !start_child(&process, needs_guard ? run_guard : supervisor_run, relay.from_command))
+        status = EXIT_STATUS(cli_error("cannot start: %s", strerror(errno)));
+    else
+        status = follow_supervisor(&process, &relay);
+    notify_relay_close(&relay);
+    return exit_like(status);
 }
 
 /* ---- Options ---- */

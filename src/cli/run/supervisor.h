@@ -1,7 +1,7 @@
 /* The processes of `fencelock run`:
  *
  *     caller (shell, cron, systemd)
- *     └─ fencelock run    main process (run.c): signals and exit code
+ *     └─ fencelock run    main process (run.c): signals, notifications and exit code
  *        └─ lease-keeper  supervisor: sends heartbeats; in its own process session (setsid)
  *           └─ command    in the caller's process group
  *              └─ ...
@@ -79,6 +79,8 @@ struct run_message {
 /* The wait status of a process that exits with this code. */
 #define EXIT_STATUS(code) ((code) << 8)
 
+/* Whether the signal can be caught, and suspends a process that does not catch it. */
+bool run_is_suspending(int signal);
 /* Ends this process. The main process then exits like `status`. */
 noreturn void run_report_end(int main_process, int status);
 /* So that `pkill -f fencelock` kills only the main process. */

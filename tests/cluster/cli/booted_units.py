@@ -154,7 +154,7 @@ class Service(Case):
     def test_a_standby_takes_over_after_a_long_wait(self):
         """Longer than systemd's default limit for a start, 90 s."""
         first, second = self.hosts
-        notifying = self.unit.replace("Type=exec", "Type=notify\nNotifyAccess=all\nTimeoutStartSec=infinity")
+        notifying = self.unit.replace("Type=exec", "Type=notify\nTimeoutStartSec=infinity")
         self.enable("db", self.unit)
         self.enable("notifying", notifying)
         self.enable("control", without(self.unit, "Restart").replace("--wait forever", "--wait 1m"))

@@ -119,9 +119,9 @@ class RunTest(unittest.TestCase):
         self.assertEqual(self.fake.holders("L"), [])
 
     def test_every_signal_that_is_not_about_the_tool_itself_reaches_the_command(self):
-        own = {signal.SIGCHLD, signal.SIGTSTP, signal.SIGCONT, signal.SIGTTOU, signal.SIGTTIN, signal.SIGPIPE,
+        own = {signal.SIGCHLD, signal.SIGCONT, signal.SIGPIPE,
                signal.SIGSEGV, signal.SIGBUS, signal.SIGFPE,
-               signal.SIGILL, signal.SIGTRAP, signal.SIGSYS, signal.SIGABRT, signal.SIGKILL, signal.SIGSTOP}
+               signal.SIGILL, signal.SIGTRAP, signal.SIGSYS, signal.SIGKILL, signal.SIGSTOP}
         passed = sorted(int(number) for number in signal.valid_signals() - own)
         listen = f"""import signal
 signals = {passed}
@@ -129,12 +129,35 @@ signal.pthread_sigmask(signal.SIG_BLOCK, signals)
 print("up", flush=True)
 while True:
     print(int(signal.sigwait(signals)), flush=True)"""
-        process = self.start("run", "L", "--", "/usr/bin/python3", "-c", listen)
+        process = self.start("run", "L", "--", "/usr/bin/python3", "-c", listen, start_new_session=True)
         self.expect_line(process, "up\n")
         for number in passed:
             process.send_signal(number)
             self.expect_line(process, f"{number}\n")
         self.assertGreater(len(passed), 40)
+
+    def test_without_a_terminal_the_command_is_suspended_and_continued_through_the_tool(self):
+        """As under supervisord, which gives each program a process group."""
+        manager = ("import subprocess, sys\n"
+                   "with subprocess.Popen(sys.argv[1:], process_group=0) as tool:\n"
+                   "    print(tool.pid, file=sys.stderr, flush=True)")
+        process = Process("/usr/bin/python3", "-c", manager, TOOL, "run", "L", "--", "sh", "-c", "echo $$; read x",
+                          env=self.env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                          start_new_session=True)
+        self.processes.append(process)
+        main, command = (int(within(stream.readline, "a process ID")) for stream in (process.stderr, process.stdout))
+        for number, state in (signal.SIGTSTP, "T"), (signal.SIGCONT, "S"):
+            os.kill(main, number)
+            wait_for(lambda: f") {state} " in pathlib.Path(f"/proc/{command}/stat").read_text(), f"the state {state}")
+
+    def test_the_signals_of_job_control_end_no_wait(self):
+        holder = self.shell("echo up; exec sleep 600")
+        waiter = self.start("run", "L", "--wait", "1h", "--quiet", "--", "echo", "ran", start_new_session=True)
+        wait_for(lambda: self.fake.waiters("L"), "the waiter")
+        for number in signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU:
+            waiter.send_signal(number)
+        holder.terminate()
+        self.expect_line(waiter, "ran\n")
 
     @unittest.skipUnless(os.geteuid() == 0, "needs root for a process namespace")
     def test_it_works_as_the_first_process_of_a_container(self):

@@ -204,6 +204,20 @@ class TerminalTest(unittest.TestCase):
         terminal.type(SUSPEND)
         terminal.type("hi\n", "got hi")
 
+    def test_a_suspend_without_a_calling_shell_reaches_a_handler_once(self):
+        """As under `ssh -t`. The tool forwards in order, so a second SIGTSTP would arrive before SIGRTMIN."""
+        listen = """import signal
+signals = [signal.SIGTSTP, signal.SIGRTMIN]
+signal.pthread_sigmask(signal.SIG_BLOCK, signals)
+print("up", flush=True)
+for turn in "first", "second":
+    print(turn, signal.sigwait(signals).name, flush=True)"""
+        terminal = self.open(TOOL, *RUN.split()[1:], "--", "/usr/bin/python3", "-c", listen)
+        terminal.expect("up")
+        terminal.type(SUSPEND, "first SIGTSTP")
+        terminal.process.send_signal(signal.SIGRTMIN)
+        terminal.expect("second SIGRTMIN")
+
     def test_a_hangup_without_a_calling_shell_reaches_the_command(self):
         mark = self.dir / "hangup"
         script = f"trap 'touch {mark}; exit' HUP; echo up$((1 + 1)); while :; do sleep 0.05; done"
