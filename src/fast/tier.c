@@ -36,6 +36,20 @@ static void held_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_
     hold->handler->on_lost(hold, FL_FAST_LOST_LEASE);
 }
 
+/* Whether Redis runs, but refuses the release before it looks at the key, as when it forbids
+ * scripts. Others may then hold the lock, and no retry would tell us. Such a server refuses
+ * renewals too, so the lock counts as lost, as it would if it had been held any longer. A full
+ * server still runs releases. */
+static bool refuses_to_confirm(const struct fl_tier *tier, const struct fl_fast_hold *hold)
+{
+    enum fl_fast_cause cause = tier->states[hold->shard].cause;
+
+    if (cause == FL_FAST_CAUSE_NONE)
+        cause = hold->cause;
+    return !hold->was_ours && cause != FL_FAST_CAUSE_MEMORY &&
+           fl_fast_fault_of(cause).action == FL_FAST_REFUSE;
+}
+
 static void release_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint64_t now_ms)
 {
     struct fl_fast_why why = {.code = FL_E_UNREACHABLE};
@@ -48,6 +62,10 @@ static void release_is_due(struct fl_tier *tier, struct fl_fast_hold *hold, uint
     } else {
         fl_tier__note_refusal(tier, hold, text);
         why.text = text;
+        if (refuses_to_confirm(tier, hold)) {
+            why.code = FL_E_LOST;
+            why.loss = FL_FAST_LOST_GONE;
+        }
         fl_tier__release_quietly(tier, hold, now_ms);
         hold->handler->on_released(hold, &why);
     }

@@ -84,8 +84,9 @@ struct fl_fast_handler {
     void (*on_acquired)(struct fl_fast_hold *hold, const struct fl_fast_why *why);
     /* Once, if the request starts to wait. May be NULL. */
     void (*on_queued)(struct fl_fast_hold *hold);
-    /* Once for each fl_fast_release(). 0: released. FL_E_LOST: the lock had already been lost.
-     * FL_E_UNREACHABLE: no response in time; retries continue until the key must have expired. */
+    /* Once for each fl_fast_release(). 0: released. FL_E_LOST: the lock had already been lost, or
+     * Redis refuses to say whether it was. FL_E_UNREACHABLE: no response in time, or the key could
+     * not be deleted. Retries continue until the key must have expired. */
     void (*on_released)(struct fl_fast_hold *hold, const struct fl_fast_why *why);
     /* At most once, for a granted lock that was not released. */
     void (*on_lost)(struct fl_fast_hold *hold, enum fl_fast_loss loss);
@@ -184,6 +185,7 @@ struct fl_fast_hold {
     bool needs_text;    /* the server does not know the script */
     bool is_woken;      /* the lock may have been released since the last attempt */
     bool is_quiet;      /* do not report the result of the release */
+    bool was_ours;      /* the release found our key, but was not allowed to delete it */
     bool is_asking;     /* ASKING precedes the command, and its response is due */
     unsigned batch_len; /* the holds that share the response to its command */
     unsigned redirects; /* in a row */

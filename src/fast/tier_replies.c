@@ -1,4 +1,6 @@
 /* Handles each response of a Redis server for the hold that it answers. */
+#include <string.h>
+
 #include "base/assert.h"
 #include "base/lease.h"
 #include "fast/tier_internal.h"
@@ -163,6 +165,13 @@ static void end_release_with_lease(struct fl_fast_hold *hold, uint64_t now_ms)
         hold->give_up_ms = expiry_ms;
 }
 
+/* lua/try.lua appends the name of the command that failed, and lua/release.lua deletes only our own
+ * key. */
+static bool is_failed_delete(const char *error)
+{
+    return strstr(error, " (DEL)") != NULL;
+}
+
 static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *error,
                    uint64_t now_ms)
 {
@@ -176,6 +185,7 @@ static void failed(struct fl_tier *tier, struct fl_fast_hold *hold, const char *
     }
     fl_tier__note_cause(state_of(tier, hold), cause, error);
     hold->cause = cause;
+    hold->was_ours |= hold->last_command == FL_FAST_RELEASE && is_failed_delete(error);
     if (hold->state == FL_FAST_HELD && hold->last_command == FL_FAST_RENEW &&
         fault.action == FL_FAST_REFUSE && hold->handler->on_renewal_refused != NULL)
         hold->handler->on_renewal_refused(hold, state_of(tier, hold)->why);

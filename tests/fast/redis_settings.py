@@ -355,6 +355,41 @@ class Changes(Case):
         done = run(redis.address, NO_GATEWAY, "--ttl=1h", command=("redis-cli", "-p", redis.port, "FLUSHALL"))
         self.assertEqual((done.returncode, "lost" in done.stderr), (76, True))
 
+    def test_a_lock_is_lost_if_redis_forbids_the_script_that_would_tell(self):
+        forbid = "ACL SETUSER default -eval"
+        for is_direct, commands in ((True, f"{forbid}\nDEL {LOCK}R"), (False, f"{forbid}\nDEL {LOCK}R"),
+                                    (True, f"{forbid} -evalsha -script\nFLUSHALL\nCLIENT KILL TYPE normal")):
+            with self.subTest(commands, is_direct=is_direct):
+                redis = self.redis()
+                way = (redis.address, NO_GATEWAY) if is_direct else ("gateway", self.bed(redis.address).endpoints())
+                done = run(*way, "--ttl=1h", command=("sh", "-c", f"echo '{commands}' | redis-cli -p {redis.port}"))
+                self.assertEqual((done.returncode, "lost" in done.stderr), (76, True), done.stderr)
+                if is_direct:
+                    self.assertIn("needs more permissions", done.stderr)
+
+    def test_a_lock_is_released_if_redis_forbids_only_what_the_release_does_not_need(self):
+        redis = self.redis()
+        done = run(redis.address, NO_GATEWAY,
+                   command=("redis-cli", "-p", redis.port, "ACL", "SETUSER", "default", "-publish"))
+        self.assertEqual((done.returncode, done.stderr, redis("EXISTS", LOCK + "R")), (0, "", 0))
+
+    def test_a_release_that_redis_leaves_unanswered_is_no_loss(self):
+        redis = self.redis()
+        done = run(redis.address, NO_GATEWAY, "--ttl=1h", "--timeout=3",
+                   command=("redis-cli", "-p", redis.port, "CLIENT", "PAUSE", LONG_MS))
+        self.assertEqual((done.returncode, "cannot release R" in done.stderr), (0, True), done.stderr)
+
+    def test_release_reports_a_lock_that_vanished_since_its_last_renewal(self):
+        redis = self.redis()
+        file = f"{self.enterContext(tempfile.TemporaryDirectory())}/hold"
+        for servers, endpoints in (redis.address, NO_GATEWAY), ("gateway", self.bed(redis.address).endpoints()):
+            env = {**os.environ, "FENCELOCK_REDIS": servers, "FENCELOCK_ENDPOINTS": endpoints}
+            for key, code in ("other", 0), ("R", 76):
+                tool("acquire", "R", "--tier=fast", "--ttl=1h", "--wait=1m", "--hold-session", file, env=env)
+                redis("DEL", LOCK + key)
+                tool("release", file, env=env, code=code)
+                self.assertEqual(redis("EXISTS", LOCK + "R"), 0)
+
     def test_a_lock_that_vanished_is_lost_even_if_redis_is_busy_until_after_its_lease(self):
         redis = self.redis(lua_time_limit=10)
         done = run(redis.address, NO_GATEWAY, "--ttl=2s", "--timeout=60",

@@ -206,6 +206,20 @@ static void hold_lock(struct keeper *k)
     }
 }
 
+/* For a lock in Redis, which has no fencing token. Redis tells nobody when it drops a key, so the
+ * release may be the first to find the loss. */
+static void release_fast_lock(struct keeper *k)
+{
+    struct fl_error_info error;
+    int r;
+
+    if (k->lost[0] != '\0' || k->is_released || fl_lock_token(k->lock) != 0)
+        return;
+    r = fl_release(k->lock, &error);
+    if (r == FL_E_LOST || r == FL_E_STALE || r == FL_E_SESSION_GONE)
+        snprintf(k->lost, sizeof k->lost, "%.*s", (int)sizeof k->lost - 1, error.message);
+}
+
 static void send_report(const struct keeper *k, const struct report *report)
 {
     const int32_t *slots;
@@ -253,8 +267,10 @@ static void run_keeper(struct keeper *k)
     replace_with_null(STDERR_FILENO);
     send_report(k, &report);
     (void)!chdir("/"); /* so that the caller's file system can be unmounted */
-    if (report.exit_code == 0)
+    if (report.exit_code == 0) {
         hold_lock(k);
+        release_fast_lock(k);
+    }
     if (k->lost[0] != '\0')
         keeper_write_lost(k->file, k->lost);
     fl_client_free(k->client); /* releases the lock */
