@@ -144,10 +144,6 @@ void cli_flag(struct cli_common *common, const struct cli_option *option, char *
 void cli_text(struct cli_common *common, const struct cli_option *option, char *text)
 {
     (void)common;
-    if (strncmp(text, "--", 2) == 0) /* as after an empty shell variable */
-        cli_error("warning: the value of --%s looks like an option, but is used as the value. Is "
-                  "the real value missing?",
-                  option->name);
     *(const char **)option->value = text;
 }
 
@@ -282,6 +278,27 @@ static void refuse_option(struct cli_common *common, const char *word, const str
                     meant != NULL ? ": use " : "", meant != NULL ? meant : "");
 }
 
+/* Like getopt_long(), this also accepts the start of an option's name. */
+static bool is_option(const char *word, const struct option *names)
+{
+    size_t len = strncmp(word, "--", 2) == 0 ? strcspn(word + 2, "=") : 0;
+
+    for (; len != 0 && names->name != NULL; names++)
+        if (strncmp(names->name, word + 2, len) == 0)
+            return true;
+    return false;
+}
+
+/* After an empty shell variable, as in --value $NOTE --at-least=5m, getopt_long() takes the next
+ * option for the value, and that option would have no effect. */
+static void refuse_missing_value(struct cli_common *common, const char *name, const char *next)
+{
+    cli_usage_error(common,
+                    "--%s requires a value, but the option %s follows. If that is the value, write "
+                    "--%s=%s",
+                    name, next, name, next);
+}
+
 static void read_settings(struct cli_common *common)
 {
     struct fl_warnings warnings = {0};
@@ -322,6 +339,8 @@ bool cli_parse(struct cli_common *common, int argc, char **argv, const struct cl
                             optopt > ' ' && optopt <= '~' ? optopt : '?');
         else if (option == '?')
             refuse_option(common, argv[optind - 1], names);
+        else if (optarg == argv[optind - 1] && is_option(optarg, names))
+            refuse_missing_value(common, rows[i]->name, optarg);
         else
             rows[i]->take(common, rows[i], optarg);
     }

@@ -172,8 +172,12 @@ class Options(Programs):
         _, self.env["FENCELOCK_ENDPOINTS"] = self.start(NODE)
         for prefix, said in (("a/,b/", "comma"), ("\u201ca/\u201d", "curly"), ("a/*/b", "star"), ("a/*", "^$")):
             self.assertRegex(self.call(TOOL, "ls", prefix, "--timeout=1m").stderr, said)
-        done = self.call(TOOL, "run", "a", "--timeout=1m", "--client-name", "--shared", "--", "true")
-        self.assertIn("--client-name looks like an option", done.stderr)
+        done = self.call(TOOL, "run", "a", "--timeout=1m", "--client-name", "--shared", "--", "true", code=64)
+        self.assertIn("write --client-name=--shared", done.stderr)
+        for swallowed in "--at-least=5m", "--share":
+            self.call(TOOL, "run", "a", "--value", swallowed, "--", "true", code=64)
+        for words in ["--value=--shared"], ["--value", "--- a note"], ["--value", "--verbose"], ["--value", ""]:
+            self.assertEqual(self.call(TOOL, "run", "a", "--timeout=1m", *words, "--", "true").stderr, "")
         self.assertIn("unknown option: -t: ", self.call(TOOL, "ls", "-timeout", "5", code=64).stderr)
 
     def test_rules_for_1500_teams_fit_and_a_larger_file_than_the_limit_is_not_read(self):
