@@ -35,8 +35,9 @@ class Arm64Emulated(Case):
         with bed:
             for leader in 1, 2:
                 bed.tool("transfer-leader", "--to", str(leader), "--timeout", "60s")
-                tokens.append(int(output(*QEMU, ARM / "bin/fencelock", "run", "L", "--timeout", "60s", "--",
-                                         "printenv", "FENCELOCK_TOKEN", env=bed.environment())))
+                tokens.append(int(output(*QEMU, ARM / "bin/fencelock", "run", "L", "--timeout", "60s",
+                                         "--leftovers=leave", "--", "printenv", "FENCELOCK_TOKEN",
+                                         env=bed.environment())))
                 bed.converged()
         self.assertLess(*tokens)
 

@@ -16,8 +16,9 @@ class Unpacked(Case):
         bed = Bed(nodes=1)
         bed.programs[1] = write_script(self.directory() / "fencelockd", f'exec {daemon} "$@"')
         with bed:
-            self.assertGreater(int(output(*emulator, root / "usr/bin/fencelock", "run", "L", "--timeout", "60s", "--",
-                                          "printenv", "FENCELOCK_TOKEN", env=bed.environment(), cwd=root)), 0)
+            self.assertGreater(int(output(*emulator, root / "usr/bin/fencelock", "run", "L", "--timeout", "60s",
+                                          "--leftovers=leave", "--", "printenv", "FENCELOCK_TOKEN",
+                                          env=bed.environment(), cwd=root)), 0)
 
 
 class Images(Unpacked):

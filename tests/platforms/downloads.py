@@ -226,8 +226,9 @@ class Programs(Download):
         with bed:
             for leader, cpu in enumerate(EMULATOR, 1):
                 bed.tool("transfer-leader", "--to", str(leader), "--timeout", "60s")
-                tokens.append(int(output(self.program("fencelock", cpu), "run", "L", "--timeout", "60s", "--",
-                                         "printenv", "FENCELOCK_TOKEN", env=bed.environment(), cwd="/")))
+                tokens.append(int(output(self.program("fencelock", cpu), "run", "L", "--timeout", "60s",
+                                         "--leftovers=leave", "--", "printenv", "FENCELOCK_TOKEN",
+                                         env=bed.environment(), cwd="/")))
                 session = Session(bed, ttl_ms=60000)
                 for k in range(32):
                     session.acquire(f"n/{k}")

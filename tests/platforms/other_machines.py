@@ -26,10 +26,12 @@ class OldKernel(Case):
         self.assertTrue((self.work / "end").exists(), done)
         self.assertNotIn("warning", done.stderr)
 
-    def test_run_warns_before_the_command_if_it_cannot_see_orphans(self):
-        done = run(OLD_KERNEL, "--no-subreaper", TOOL, "run", "L", "--", "sh", "-c", "echo ran >&2", env=self.env)
-        self.assertEqual(done.returncode, 0)
-        self.assertRegex(done.stderr, "warning: .* may keep running without the lock L.*\nran\n")
+    def test_run_refuses_if_it_cannot_see_orphans_unless_they_may_be_left(self):
+        for leftovers, code, printed in ("wait", 70, ""), ("stop", 70, ""), ("leave", 0, "ran\n"):
+            done = run(OLD_KERNEL, "--no-subreaper", TOOL, "run", "L", "--leftovers", leftovers, "--", "echo", "ran",
+                       env=self.env, code=code)
+            self.assertEqual(done.stdout, printed)
+            self.assertRegex(done.stderr, "without the lock L.* add --leftovers leave" if code else "^$")
 
     def test_while_pid_sees_the_end_of_a_process(self):
         for name in "reaped", "zombie":
