@@ -13,20 +13,12 @@ from typing import Any, Iterable, Optional, Tuple, Union
 
 from . import _native
 from ._errors import InvalidArgument, InvalidType
-from ._frames import warn_caller
-from ._values import Member
+from ._values import NO_PERMITS, Member, Omitted
 
 Path = Union[str, "os.PathLike[str]"]
 Seconds = Union[float, timedelta]
 UINT32_MAX = 2 ** 32 - 1
 TOKEN_MAX = 2 ** 53 - 1
-
-
-class _Default(int):
-    """An int that serves as a default value. `is` distinguishes it from an equal number that a caller passes."""
-
-
-NO_PERMITS: int = _Default(0)
 
 
 def wrong_type(value: object, field: str, expected: str) -> InvalidType:
@@ -69,15 +61,15 @@ def count(value: Any, field: str, least: int = 0, most: int = UINT32_MAX) -> int
     return number
 
 
-def pool_size(value: int) -> int:
-    """Validates the option `permits`, and warns if the caller explicitly passes 0.
-
-    0 is not an error, because the signature shows it as the default. But it requests an ordinary lock, whereas the
-    caller may mean a semaphore with no permits left.
+def pool_size(value: Optional[int]) -> int:
+    """Converts the option `permits`. The C library reads 0 as an ordinary lock, but a caller who has computed 0 expects
+    that nobody is admitted.
     """
-    if count(value, "permits") == 0 and value is not NO_PERMITS:
-        warnings.warn("permits=0 requests an ordinary lock, not a semaphore with no permits, so the lock can still "
-                      "be granted. If you want an ordinary lock, omit `permits`", RuntimeWarning, stacklevel=3)
+    if value is None or isinstance(value, Omitted):
+        return 0
+    if count(value, "permits") == 0:
+        raise InvalidArgument("permits must be at least 1: skip the work if none are available. For an ordinary lock, "
+                              "omit `permits` or pass None", field="permits")
     return count(value, "permits")
 
 
@@ -99,7 +91,7 @@ def flag(value: object, field: str) -> bool:
 def seconds(value: Any, field: str) -> float:
     if value is True:  # The caller may have written acquire(True), which means "blocking" for other locks.
         advice = ", or math.inf to wait indefinitely" if field == "wait" else ""
-        warn_caller(f"{field}=True means one second: pass a number of seconds{advice}")
+        raise InvalidType(f"{field} must be a number of seconds{advice}, not True", field=field)
     try:
         return value.total_seconds() if isinstance(value, timedelta) else float(value)
     except (TypeError, ValueError, OverflowError):
@@ -129,20 +121,21 @@ def lease_milliseconds(value: Optional[Seconds]) -> int:
     return 0 if value is None else max(milliseconds(value, "lease"), 1)
 
 
-def member_list(names: object, shared: bool, permits: int) -> Tuple[Member, ...]:
+def member_list(names: object, shared: bool, permits: Optional[int]) -> Tuple[Member, ...]:
     """Converts the names that were passed to lock_all() into Members.
 
     Rejects a string, which would be split into letters, and a dictionary, whose values would be ignored.
     """
     if isinstance(names, (str, bytes, dict)) or not isinstance(names, Iterable):
         raise wrong_type(names, "names", "a list of strings or of fencelock.Member")
-    members = tuple(name if isinstance(name, Member) else Member(name, shared, permits) for name in names)
+    limit = pool_size(permits) or NO_PERMITS
+    members = tuple(name if isinstance(name, Member) else Member(name, shared, limit) for name in names)
     if not members:
         raise InvalidArgument("names is empty", field="names")
     return members
 
 
-def native_mode(shared: bool, permits: int) -> int:
+def native_mode(shared: bool, permits: Optional[int]) -> int:
     if shared and permits:
         warnings.warn("`shared` has no effect on a lock with `permits`", RuntimeWarning)
     return 3 if permits else 2 if flag(shared, "shared") else 1
@@ -151,6 +144,6 @@ def native_mode(shared: bool, permits: int) -> int:
 def native_members(members: Tuple[Member, ...]) -> Any:
     array = (_native.SetMember * len(members))()
     for native, member in zip(array, members):
-        native.name, native.limit = text(member.name, "name"), count(member.permits, "permits")
+        native.name, native.limit = text(member.name, "name"), pool_size(member.permits)
         native.mode = native_mode(member.shared, member.permits)
     return array

@@ -1,16 +1,18 @@
 """Implements claim(), which fences a transaction that the application commits."""
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, Optional, Protocol, Sequence, Union
+from typing import TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Optional, Protocol, Sequence, Union
 
 from ._arguments import Seconds, wrong_type
 from ._claim_connections import async_connection, blocking_connection, django_connection, refuse_pool
-from ._django_routers import warn_of_reads_elsewhere
+from ._django_databases import watch_other_databases
 from ._fence import Execute, Fence, Grant, completed, run_blocking
 from ._fence_sqlalchemy import claim_in_session
 from ._fence_stores import store_named
 from ._fenced import kinds_of
 from ._session_claims import note_in_transaction
+from ._signatures import mark_as_coroutine_function
+from ._unused import Unused
 
 if TYPE_CHECKING:
     from typing_extensions import LiteralString  # psycopg's execute() is annotated to accept only a LiteralString.
@@ -67,17 +69,25 @@ def claim(execute: Union[Session, Connection, AlchemyConnection, Callable[[Liter
         raise wrong_type(execute, "execute", "a connection or a session, or a function that runs one statement")
     fence = _noted(function, Fence(lock, resource, wait))
     fence.connection = execute
-    run_blocking(lambda at_once: fence.join(store_named(store or vendor, "store"), at_once), _refusing_query(function))
     if (connection := django_connection(execute)) is not None:
-        warn_of_reads_elsewhere(connection)
+        watch_other_databases(connection)
+    run_blocking(lambda at_once: fence.join(store_named(store or vendor, "store"), at_once), _refusing_query(function))
 
 
-async def claim_async(
+@mark_as_coroutine_function
+def claim_async(
         execute: Union[Session, Connection, AlchemyConnection, Callable[[LiteralString], Awaitable[object]]],
         lock: Union[Grant, Sequence[Grant]], store: Optional[str] = None, resource: Optional[str] = None, *,
-        wait: Optional[Seconds] = None) -> None:
+        wait: Optional[Seconds] = None) -> Coroutine[Any, Any, None]:
     """Like fencelock.claim(), for an AsyncSession or an asynchronous SQLAlchemy, psycopg 3 or asyncpg connection.
     For other drivers, pass a function that awaits one SQL statement and returns the driver's result."""
+    unused = Unused(lock, "fencelock.aio.claim() protects nothing without `await`")
+    return _claim_async(execute, lock, store, resource, wait, unused)
+
+
+async def _claim_async(execute: Any, lock: Union[Grant, Sequence[Grant]], store: Optional[str],
+                       resource: Optional[str], wait: Optional[Seconds], unused: Unused) -> None:
+    unused.dismiss()
     refuse_pool(execute)
     if (session := _async_session(execute)) is not None:
         await session.run_sync(claim, lock, store, resource, wait=wait)

@@ -72,6 +72,13 @@ class LostAfterCommit(Error):
         self.cause = cause
 
 
+class FenceError(Error):
+    """The fence cannot protect this transaction.
+
+    `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED, NO_KIT, NOT_CLAIMED, OTHER_CONNECTION,
+    OTHER_DATABASE or OUTDATED_READ. With S3, MongoDB and DynamoDB, it can also be NOT_FENCED or NO_CONDITIONS."""
+
+
 class Unavailable(Error):
     """The cluster is unreachable, has no leader, is full, or has reached a limit. Retry later."""
 

@@ -12,7 +12,8 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any, AsyncIterator, Callable, Iterator
 
-from ._fence import Fence, FenceError, in_transaction
+from ._errors import FenceError
+from ._fence import Fence, in_transaction
 from ._fence_stores import MYSQL, POSTGRESQL, SQLITE
 
 _PQTRANS_BUSY = (1, 2, 3)  # The transaction states ACTIVE, INTRANS and INERROR of libpq.

@@ -6,8 +6,10 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from importlib import import_module
 from typing import Any, AsyncIterator, Iterator, Optional
 
-from ._fence import Fence, FenceError, FenceWarning, in_transaction, replacing, transaction_ended
+from ._errors import FenceError
+from ._fence import Fence, FenceWarning, in_transaction, replacing, transaction_ended
 from ._fence_stores import MYSQL, POSTGRESQL, SQLITE, Store, store_named
+from ._pool_use import expecting_use
 from ._session_claims import SessionClaims
 
 _ER_CANT_CHANGE_TX_CHARACTERISTICS = "1568"
@@ -16,7 +18,7 @@ _OUTER_TRANSACTION = "the session's connection has a transaction of its own, whi
 
 @contextmanager
 def engine_transaction(engine: Any, fence: Fence) -> Iterator[Any]:
-    with engine.connect() as connection, connection_transaction(connection, fence), _expecting_use(connection):
+    with engine.connect() as connection, connection_transaction(connection, fence), expecting_use(connection):
         yield connection
 
 
@@ -30,7 +32,7 @@ def connection_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
 
 @contextmanager
 def sessionmaker_transaction(make_session: Any, fence: Fence) -> Iterator[Any]:
-    with make_session() as session, session_transaction(session, fence), _expecting_use(session.connection()):
+    with make_session() as session, session_transaction(session, fence), expecting_use(session.connection()):
         yield session
         session.flush()
 
@@ -69,7 +71,7 @@ def session_transaction(session: Any, fence: Fence) -> Iterator[Any]:
 @asynccontextmanager
 async def async_engine_transaction(engine: Any, fence: Fence) -> AsyncIterator[Any]:
     async with engine.connect() as connection, async_transaction(connection, fence):
-        with _expecting_use(connection.sync_connection):
+        with expecting_use(connection.sync_connection):
             yield connection
 
 
@@ -168,30 +170,6 @@ def _has_only_read(session: Any, transaction: Any) -> bool:
             return connection.exec_driver_sql("SELECT txid_current_if_assigned()").scalar() is None
     # sqlite3 begins a transaction only at the first write.
     return store is MYSQL or not connection.connection.driver_connection.in_transaction
-
-
-@contextmanager
-def _expecting_use(connection: Any) -> Iterator[None]:
-    """Warns if the block runs no statement on `connection`.
-
-    Use it for a connection that the work can get only from `with fenced(...) as`.
-    """
-    is_used = False
-
-    def note_use(*_: Any) -> None:
-        nonlocal is_used
-        is_used = True
-
-    try:
-        import_module("sqlalchemy.event").listen(connection, "before_cursor_execute", note_use)
-    except import_module("sqlalchemy.exc").InvalidRequestError:
-        # SQLAlchemy 1.4 refuses the listener if the engine came from execution_options(). Assume that the connection
-        # is used.
-        note_use()
-    yield
-    if not is_used:
-        warnings.warn("your code did not use the connection or session from `with fenced(...) as`: statements on "
-                      "other connections are not protected", FenceWarning)
 
 
 @contextmanager

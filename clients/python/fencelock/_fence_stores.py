@@ -51,7 +51,7 @@ def unwrapped(error: BaseException) -> List[BaseException]:
     """
     errors = [error]
     for each in errors:
-        for inner in (each.__cause__, getattr(each, "orig", None), *each.args):
+        for inner in (each.__cause__, getattr(each, "orig", None), getattr(each, "cause", None), *each.args):
             if isinstance(inner, BaseException) and not any(inner is known for known in errors):
                 errors.append(inner)
     return errors

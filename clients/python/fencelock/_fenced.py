@@ -1,7 +1,6 @@
 """fenced(), which chooses how to run the transaction from the type of the driver's object. It imports no driver."""
 from __future__ import annotations
 
-import warnings
 from contextlib import AsyncExitStack, ExitStack, contextmanager
 from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Tuple, Union
 
@@ -10,8 +9,9 @@ from . import _fence_sqlalchemy as alchemy
 from ._arguments import Seconds
 from ._context import WorkVariable
 from ._enclosing_claims import enclosing as enclosing_claims
-from ._fence import Fence, FenceWarning, Grant, in_transaction
+from ._fence import Fence, Grant, in_transaction
 from ._fence_django import django_transaction
+from ._unused import Unused
 
 Begin = Callable[[Any, Fence], Any]
 
@@ -57,21 +57,19 @@ class fenced:
     database  A psycopg 2 or 3, PyMySQL, sqlite3 or Django connection, or a SQLAlchemy engine, connection, session or
               sessionmaker. Use `async with` for asynchronous objects. `with ... as` gives you the connection or
               session to use.
-    lock      A lock, an election, any object with `name` and `token`, or a list of these. A shared lock's token is
-              checked, but not recorded.
+    lock      A lock, any object with `name` and `token`, or a list of these. A shared lock's token is checked,
+              but not recorded.
     resource  The name under which the database records the token. The default is the lock's name. If you hold several
               names or semaphore permits, the default is one record for each of them.
     wait      How many seconds to wait for another holder's transaction to end. The default is no limit, or twice the
               client's TTL inside Django's atomic().
     """
 
-    _is_unused = False
-
     def __init__(self, database: Any, lock: Union[Grant, Sequence[Grant]], resource: Optional[str] = None, *,
                  wait: Optional[Seconds] = None):
         self._database, self._lock, self._resource, self._wait = database, lock, resource, wait
         self._kind = _kind_of(database)
-        self._is_unused, self._is_open = True, False
+        self._unused, self._is_open = Unused(lock, "fenced() protects nothing without `with`"), False
 
     def __enter__(self) -> Any:
         with ExitStack() as stack:
@@ -93,12 +91,8 @@ class fenced:
     async def __aexit__(self, *failure: Any) -> Optional[bool]:
         return await self._async_stack.__aexit__(*failure)
 
-    def __del__(self) -> None:
-        if self._is_unused:
-            warnings.warn("fenced() protects nothing without `with`", FenceWarning, stacklevel=2)
-
     def _choose(self, transactions: Dict[str, Begin], instead: str) -> Begin:
-        self._is_unused = False
+        self._unused.dismiss()
         if self._kind not in transactions:
             raise TypeError(f"{self._kind} needs `{instead} fenced(...)`")
         return transactions[self._kind]

@@ -13,7 +13,7 @@ from ._arguments import native_members, text
 from ._call import Call, Query
 from ._connection import Connection
 from ._duration import format_duration
-from ._errors import ClientClosed, Commit, LockLost, LockTimeout, LostAfterCommit, error_from
+from ._errors import ClientClosed, Commit, FenceError, LockLost, LockTimeout, LostAfterCommit, error_from
 from ._listeners import Listener, Listeners
 from ._native import lib
 from ._offers import pipe_of_running_loop
@@ -54,20 +54,22 @@ class Hold(Query):
         self._commits: Set[Commit] = set()
         self.has_finished = False  # Whether the `with` block has ended without an exception.
         self._has_refused = False  # Whether LockLost was raised in the work, which may have caught it and continued.
+        self.may_have_stopped = False  # Whether the work got another reason to stop early, as from is_valid().
+        self.unused_fence = ""  # The mistake, if the work has dropped a fence without running it.
         # The fenced transactions that are still open, and can therefore still commit.
         self.open_fences: Set[object] = set()
 
     def claim_lease_id(self, requests: List[Hold]) -> None:
         """Adds this request to `requests`, or raises LockTimeout if an earlier one is still using the lease ID.
 
-        The cluster gives the same lease to all requests with the same ID, so the lock object has to exclude them from
+        The cluster gives the same lease to all requests with the same ID, so the LockRequest has to exclude them from
         each other. Waiting would not help, because the ID cannot be used again after the release.
         """
         requests.append(self)
         while (first := requests[0]) is not self:
             if not first._is_abandoned and (not first.is_set or first.remaining):
                 requests.remove(self)
-                raise LockTimeout(f"{self.name}: another thread or task uses this lease, through the same lock object")
+                raise LockTimeout(f"{self.name}: another thread or task uses this lease, through the same request")
             with contextlib.suppress(ValueError):
                 requests.remove(first)
 
@@ -122,7 +124,7 @@ class Hold(Query):
         if cause is None or cause.name == "no_progress" or self._outlasts_loss:
             yield call
         if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
-            is_whole = self.has_finished and not self.open_fences and not self._has_refused
+            is_whole = self.has_finished and not (self.open_fences or self._has_refused or self.may_have_stopped)
             lost = self.lost(cause, otherwise="the lock was lost before its release")
             if is_whole and self.commit == "committed":
                 raise LostAfterCommit(f"{lost}, but the fenced work is committed: do not repeat it", cause=lost.cause)
@@ -221,6 +223,10 @@ class Hold(Query):
         """
         self.note("unknown")
         self.open_fences.add(transaction)
+
+    def refuse_unused_fence(self) -> None:
+        if self.unused_fence:
+            raise FenceError(f"{self.name}: {self.unused_fence}, so the work was not fenced", reason="NOT_CLAIMED")
 
     def require(self, need: float) -> None:
         remaining = self.remaining

@@ -6,8 +6,8 @@ from __future__ import annotations
 from typing import Any, List, Mapping, Optional
 
 from . import _fence
-from ._errors import InvalidArgument
-from ._fence import Claim, FenceError, Grant, claims_of, holds_of, note_joined
+from ._errors import FenceError, InvalidArgument
+from ._fence import Claim, Grant, claims_of, holds_of, note_joined
 
 TOKEN = "fencelock_token"
 _NEEDS_THREAD = "this fence needs a synchronous driver: in asynchronous code, use one inside asyncio.to_thread()"

@@ -5,7 +5,6 @@ that was read without the claim.
 """
 from __future__ import annotations
 
-import warnings
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -13,7 +12,8 @@ from importlib import import_module
 from typing import Any, Callable, Iterable, Iterator, List, Optional, Set
 from weakref import WeakKeyDictionary
 
-from ._fence import Fence, FenceError, FenceWarning, run_blocking
+from ._errors import FenceError
+from ._fence import Fence, run_blocking
 from ._fence_stores import Store
 from ._hold import Hold
 from ._session_versions import EarlierVersions
@@ -25,28 +25,19 @@ _of_session: WeakKeyDictionary[Any, SessionClaims] = WeakKeyDictionary()
 _of_transaction: WeakKeyDictionary[Any, Set[Hold]] = WeakKeyDictionary()
 
 
-def _warn_of_other_database(other: Any) -> None:
-    warnings.warn(f"the session also uses the database {other.engine.url.database!r}, which is outside the fenced "
-                  "transaction. If it is a read replica, its rows may be outdated: use a session that is bound only to "
-                  "the primary", FenceWarning)
-
-
 def _has_another_met_loss(holds: Iterable[Hold], fence: Fence) -> bool:
     return any(hold.has_met_loss for hold in holds if hold not in fence.holds)
 
 
 def note_in_transaction(connection: Any, fence: Fence) -> None:
-    """Records the holds of `fence` in the connection's transaction, and warns if that transaction was also used under a
-    lost hold.
-
-    It serves claims that received only a method of the connection. It raises no error, because the earlier hold may
-    have written nothing.
+    """Records the holds of `fence` in the connection's transaction. Raises FenceError if that transaction was also used
+    under a lost hold.
     """
     transaction = connection.get_nested_transaction() or connection.get_transaction()
     if transaction is not None:
         holds = _of_transaction.setdefault(transaction, set())
         if _has_another_met_loss(holds, fence):
-            warnings.warn(_LEFT_OVER, FenceWarning)
+            raise FenceError(f"{_LEFT_OVER}, with connection.rollback()", reason="IN_TRANSACTION")
         holds.update(fence.holds)
 
 
@@ -125,8 +116,6 @@ class SessionClaims:
         """Sends the claims of `fence` now, and again in each later transaction of the session until one of its holds is
         released.
         """
-        for other in {used for used, *_ in session.get_transaction()._connections.values()} - {connection}:
-            _warn_of_other_database(other)
         self._engine = connection.engine
         self._entries = [entry for entry in self._entries if entry.fence.claims != fence.claims]
         self._entries.append(_Entry(fence, store, fence.holds))
@@ -168,10 +157,20 @@ class SessionClaims:
         """
         if session.get_transaction() is None:
             self._forget_released()
+        elif self._entries:
+            for used, *_ in session.get_transaction()._connections.values():
+                self._refuse_other_database(used)
         if not self._is_paused and not all(entry.claimed_in for entry in self._entries):
             with self.paused():
                 connection = session.connection()
             self._send_due(connection, session.get_nested_transaction() or session.get_transaction())
+
+    def _refuse_other_database(self, connection: Any) -> None:
+        if connection.engine is not self._engine:
+            raise FenceError(f"the session also uses the database {connection.engine.url.database!r} through another "
+                             "engine. That is outside the fenced transaction, and may be an outdated replica. Under a "
+                             "lock, use Session(primary), and a separate session for the other engine",
+                             reason="OTHER_DATABASE")
 
     def _send_due(self, connection: Any, transaction: Any) -> None:
         due = [entry for entry in self._entries if not entry.claimed_in]
@@ -193,14 +192,14 @@ class SessionClaims:
             self._forget_released()
 
     def _on_begin(self, _session: Any, transaction: Any, connection: Any) -> None:
-        if self._entries and connection.engine is not self._engine:
-            _warn_of_other_database(connection)
-        elif not self._is_paused:
+        if self._entries:
+            self._refuse_other_database(connection)
+        if not self._is_paused:
             self._send_due(connection, transaction)
 
     def _before_flush(self, session: Any, *_: Any) -> None:
         self._require_claims(session)
-        self._versions.warn_before_flush(session)
+        self._versions.check_before_flush(session)
 
     def _before_commit(self, session: Any) -> None:
         # The session has used a connection, on which the program may have written directly.

@@ -1,17 +1,15 @@
-"""Warns if a row with a version_id_col has changed between a read before the claim and a write after it.
+"""Refuses a write to a row with a version_id_col that has changed since the session read it before the claim.
 
-A claim reloads the version, so SQLAlchemy's own check no longer protects values that the program read earlier.
-
-This module only warns, because a correct program that reads again after the claim makes the same calls.
+A claim reloads the version, so SQLAlchemy's own check no longer protects values that the program read earlier. A
+correct program that reads again after the claim makes the same calls, so the error is retryable.
 """
 from __future__ import annotations
 
-import warnings
 from importlib import import_module
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from ._fence import FenceWarning
+from ._errors import FenceError
 
 
 def _version_attribute(state: Any) -> str:
@@ -29,17 +27,16 @@ class EarlierVersions:
             if state.mapper.version_id_col is not None and _version_attribute(state) in state.dict:
                 self._of_state.setdefault(state, state.dict[_version_attribute(state)])
 
-    def warn_before_flush(self, session: Any) -> None:
+    def check_before_flush(self, session: Any) -> None:
         if not self._of_state:
             return
         for instance in (*session.dirty, *session.deleted):
             state = import_module("sqlalchemy").inspect(instance)
             if state not in self._of_state:
                 continue
-            earlier = self._of_state.pop(state)
-            if earlier not in state.attrs[_version_attribute(state)].load_history().non_added():
-                warnings.warn(f"this session loaded an object of {type(instance).__name__} before the claim, and its "
-                              "row has changed since. This write may therefore be based on outdated values, and "
-                              "version_id_col cannot detect that, because the claim reloaded the version. Use only "
-                              "values that you read after the claim. If you already do, call session.expire_all() "
-                              "before the claim to avoid this warning", FenceWarning)
+            if self._of_state[state] not in state.attrs[_version_attribute(state)].load_history().non_added():
+                raise FenceError(f"this session loaded an object of {type(instance).__name__} before the claim, and "
+                                 "its version_id_col has changed since, so this write may be based on outdated values. "
+                                 "Roll back and retry. If you use only values that you read after the claim, call "
+                                 "session.expire_all() before the claim", reason="OUTDATED_READ")
+            del self._of_state[state]

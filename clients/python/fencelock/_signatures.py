@@ -1,13 +1,16 @@
 """Derives methods from others, so that each operation and each list of options is written once."""
 from __future__ import annotations
 
+import asyncio
 import functools
+import inspect
 from typing import TYPE_CHECKING, Any, Callable, Coroutine, Iterable, Protocol, TypeVar, Union, cast
 
 from ._values import Member
 from ._waiting import Steps, T, run, run_async
 
 R = TypeVar("R", covariant=True)
+F = TypeVar("F", bound=Callable[..., Any])
 
 if TYPE_CHECKING:
     # Python 3.9 lacks both names, but type checkers always include typing_extensions.
@@ -48,3 +51,12 @@ def parameters_of(_: Callable[P, object]) -> Callable[[Callable[..., R]], Callab
 
 def names_and_options_of(_: Callable[Concatenate[Any, str, P], object]) -> Callable[[Callable[..., R]], LockAll[P, R]]:
     return lambda method: method
+
+
+def mark_as_coroutine_function(function: F) -> F:
+    """For unittest.mock, among others. Before Python 3.12, only asyncio has such a mark."""
+    if hasattr(inspect, "markcoroutinefunction"):
+        inspect.markcoroutinefunction(function)
+    else:
+        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return function

@@ -24,9 +24,10 @@ def warn() -> None:
                     "Python 3.12 calls can hang. %s", _CURE)
 
 
-def refuse_leader(name: str) -> None:
+def refuse_loss_listener(name: str) -> None:
     if sys.version_info >= (3, 12) and _is_current():
-        raise Error(f"cannot lead {name} in a Python subinterpreter, because a loss might not stop the work. {_CURE}")
+        raise Error(f"cannot use lead() or on_lost for {name} in a Python subinterpreter, because a loss might not "
+                    f"stop the work. {_CURE}")
 
 
 def _is_current() -> bool:

@@ -13,6 +13,13 @@ MODES = {0: "", 1: "exclusive", 2: "shared", 3: "counted"}
 _EVENT_KINDS = {1: "present", 2: "granted", 3: "ended", 4: "caught_up", 5: "restarted"}
 
 
+class Omitted(int):
+    """A default that isinstance() distinguishes from an equal number that a caller passes."""
+
+
+NO_PERMITS: int = Omitted(0)
+
+
 class LostCause(str):
     """A readable description of why a lock was lost. In code, test its `name`, such as "force_release". If an
     operator ended the lock, `by` and `reason` say who did so and why."""
@@ -56,7 +63,7 @@ class Member:
 
     name: str
     shared: bool = False
-    permits: int = 0
+    permits: int = NO_PERMITS
     slot: Optional[int] = None  # The permit number, once a counted lock is granted. Otherwise it is None.
     # The numbers of all granted permits. `slot` is the first of them.
     slots: Tuple[int, ...] = field(default=(), compare=False, repr=False)
@@ -167,7 +174,7 @@ def _items(function: Any, owner: object) -> List[Any]:
 
 
 def members_of(lock: _native.Handle) -> Tuple[Member, ...]:
-    return tuple(Member(decode(m.name), MODES[m.mode] == "shared", m.limit, slot_from(m.slot),
+    return tuple(Member(decode(m.name), MODES[m.mode] == "shared", m.limit or NO_PERMITS, slot_from(m.slot),
                         tuple(m.slots[:m.take]) if m.slot >= 0 else ())
                  for m in _items(lib.fl_lock_member, lock))
 

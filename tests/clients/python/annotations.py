@@ -27,6 +27,9 @@ async def use(client: fencelock.Client, aio: fencelock.aio.Client) -> None:
     def pay(number: str) -> int:
         return token
 
+    client.lock("a").release()  # attr-defined
+    hold.acquire()  # attr-defined
+    client.election("a", on_elected=print)  # arg-type
     pay(7)  # arg-type
     client.lock_all(["a"], wiat=5)  # call-arg
     client.lock_all(["a"], wait="5")  # arg-type

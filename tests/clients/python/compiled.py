@@ -10,7 +10,6 @@ import queue
 import shutil
 import sys
 import tempfile
-import warnings
 
 import fencelock
 from case import HERE, Case
@@ -54,15 +53,13 @@ class Compiled(Case):
         _thread.start_new_thread(self.program.on_bare_thread, (self.lock, results))
         self.assertIsInstance(results.get(timeout=PATIENCE), int)
 
-    def test_a_block_ends_the_hold_of_acquire(self):
+    def test_release_ends_the_hold_of_acquire(self):
         self.assertGreater(self.program.token_of_acquire(self.lock), 0)
         self.assertEqual(self.tokens(), [])
 
     def test_an_inner_block_does_not_silently_release_the_hold_of_its_caller(self):
-        expected = "not reentrant" if hasattr(self.program, "__compiled__") else "takes over"  # Nuitka's mark
-        with warnings.catch_warnings(), self.assertRaisesRegex(Exception, expected):
-            warnings.simplefilter("error", RuntimeWarning)
-            self.program.enter_below_acquire(self.lock)
+        self.assertRaisesRegex(TypeError, "cannot be entered", self.program.enter_below_acquire, self.lock)
+        self.assertEqual(len(self.tokens()), 1)
 
     def test_a_loss_stops_a_coroutine(self):
         self.assert_stopped_by_its_loss(self.program.work_until_stopped(self.lock, self.lose))

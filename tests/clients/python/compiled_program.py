@@ -15,8 +15,11 @@ def on_bare_thread(lock, results):
 
 
 def token_of_acquire(lock):
-    with lock.acquire() as hold:
+    hold = lock.acquire()
+    try:
         return hold.token
+    finally:
+        hold.release()
 
 
 def enter_below_acquire(lock):

@@ -13,11 +13,12 @@ with client.lock(f"import/{os.getpid()}"):
 
 @LOCK
 def work(until_lost):
-    assert [holder.token for holder in client.describe(LOCK.name).holders] == [LOCK.token]
+    token = fencelock.current_lock().token
+    assert [holder.token for holder in client.describe(LOCK.name).holders] == [token]
     with client.lock(LOCK.name + "/working"):
         while until_lost and not causes:
             time.sleep(0.01)
-    return LOCK.token
+    return token
 
 
 def application(request, start):

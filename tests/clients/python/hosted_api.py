@@ -1,12 +1,14 @@
 """The FastAPI application of hosts.py. A dependency begins on one thread of a pool, its endpoint runs on a second one,
-and it ends on a third. All requests share one lock object."""
+and it ends on a third. All requests share one LockRequest."""
 import contextlib
+import io
 import os
 import sqlite3
 import time
 
 from fastapi import Depends, FastAPI
 from fastapi.concurrency import contextmanager_in_threadpool
+from fastapi.responses import StreamingResponse
 
 import fencelock
 
@@ -45,7 +47,7 @@ def acquired():
 
 
 async def calls():
-    async with contextmanager_in_threadpool(GPU) as hold:
+    async with contextmanager_in_threadpool(contextlib.contextmanager(dependency)()) as hold:
         yield hold
 
 
@@ -58,17 +60,17 @@ for provide in dependency, stack, acquired, calls:
 @app.get("/endpoint")
 @GPU
 def decorated():
-    return work(GPU)
+    return work(fencelock.current_lock())
 
 
 async def task():
-    async with GPU:
-        yield
+    async with GPU as hold:
+        yield hold
 
 
-@app.get("/task", dependencies=[Depends(task)])
-def under_task():
-    return work(GPU)
+@app.get("/task")
+def under_task(hold=Depends(task)):
+    return work(hold)
 
 
 @app.get("/fence", dependencies=[Depends(dependency)])
@@ -76,5 +78,17 @@ def fence():
     try:
         with fencelock.fenced(sqlite3.connect(":memory:"), GPU):
             return "passed"
-    except fencelock.FenceError as error:
-        return error.reason
+    except fencelock.InvalidArgument as error:
+        return error.field
+
+
+@app.get("/stream")
+def stream(is_lazy: bool):
+    @GPU
+    def export():
+        return StreamingResponse((row for row in "ab") if is_lazy else io.BytesIO(b"ab"))
+
+    try:
+        return export()
+    except TypeError:
+        return "refused"

@@ -104,17 +104,19 @@ class Hosts(Case):
     def test_mod_wsgi_with_that_setting_gets_no_warning(self):
         self.assertNotIn("subinterpreter", self.log_of_mod_wsgi("WSGIApplicationGroup %{GLOBAL}\n"))
 
-    def test_a_decorated_view_that_streams_from_a_generator_warns(self):
+    def test_a_decorated_view_that_streams_from_a_generator_is_refused(self):
         self.assertEqual(self.output("""
-            import warnings, django.conf, django.http, starlette.responses
+            import django.conf, django.http, starlette.responses
             django.conf.settings.configure()
             for kind in (django.http.HttpResponse, django.http.StreamingHttpResponse,
                          starlette.responses.StreamingResponse):
-                with warnings.catch_warnings(record=True) as caught:
-                    warnings.simplefilter("always")
-                    client.locked(name)(lambda: kind(part for part in [b"a"]))()
-                print(any("after the release" in str(each.message) for each in caught))
-            """).split(), ["False", "True", "True"])
+                for body in (part for part in [b"a"]), [b"a"]:
+                    try:
+                        client.locked(name)(lambda: kind(body))()
+                        print("sent")
+                    except TypeError:
+                        print("refused")
+            """).split(), ["sent", "sent", "refused", "sent", "refused", "sent"])
 
     def test_fastapi(self):
         self.start(sys.executable, "-m", "uvicorn", "--log-level=warning", "--port", str(self.port), "hosted_api:app")
@@ -123,7 +125,8 @@ class Hosts(Case):
                 with self.subTest(path):
                     self.assertEqual(len(set(pool.map(self.get, [path] * 48))), 48)
                     wait_for(lambda: not self.tokens(), "the releases")
-        self.assertEqual(self.get("/fence"), "NOT_A_HOLD")
+        self.assertEqual(self.get("/fence"), "lock")
+        self.assertEqual([self.get(f"/stream?is_lazy={flag}") for flag in (1, 0)], ["refused", "ab"])
 
     def test_celery(self):
         url = f"redis://{self.enterContext(Redis(self.port)).address}"
@@ -144,8 +147,9 @@ class Hosts(Case):
         self.assertEqual(self.output("""
             import queue
             lock, tokens, told = client.lock(name, wait=60), set(), queue.Queue()
-            with lock.acquire():
-                threads = [threading.Thread(target=lock(lambda: tokens.add(lock.token))) for _ in range(50)]
+            with lock:
+                note_token = lock(lambda: tokens.add(fencelock.current_lock().token))
+                threads = [threading.Thread(target=note_token) for _ in range(50)]
                 for thread in threads:
                     thread.start()
                 while client.describe(name).waiter_count < 50:
@@ -155,7 +159,7 @@ class Hosts(Case):
                 thread.join()
             print(len(tokens))
             kept = client.lock(name + "/kept", on_lost=told.put).acquire()
-            client.election(name, on_elected=lambda _: told.put(next(client.watch(name))), on_deposed=told.put)
+            lost = client.lock(name, max_hold=0.1, on_lost=lambda _: told.put(next(client.watch(kept.name)))).acquire()
             print(told.get(timeout=60).kind)
             signal.signal(signal.SIGALRM, lambda *_: client.close())
             signal.setitimer(signal.ITIMER_REAL, 0.05)

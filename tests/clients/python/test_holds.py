@@ -1,4 +1,4 @@
-"""Each hold is an object, and the lock object says when it cannot know which hold its caller means."""
+"""Each grant is a Lock of its own. A request holds nothing, and the package never guesses which grant is meant."""
 import asyncio
 import contextlib
 import contextvars
@@ -35,12 +35,7 @@ def by_acquire(lock):
     hold.release()
 
 
-def by_entered_hold(lock):
-    with lock.acquire() as hold:
-        yield hold
-
-
-REQUESTS = by_statement, by_stack, by_acquire, by_entered_hold
+REQUESTS = by_statement, by_stack, by_acquire
 
 
 class Strict(Case):
@@ -50,6 +45,12 @@ class Strict(Case):
         catcher.__enter__()
         self.addCleanup(catcher.__exit__, None, None, None)
         warnings.simplefilter("error", RuntimeWarning)
+
+    def holds_nothing(self):
+        return self.assertRaisesRegex(TypeError, r"holds nothing.*`lock = request.acquire\(\)`")
+
+    def one_grant(self):
+        return self.assertRaisesRegex(TypeError, "cannot be entered or acquired again")
 
     def fence(self, lock):
         """The database has no fence, so a token that was accepted gives NO_KIT."""
@@ -68,7 +69,7 @@ class Threads(Strict):
                      self.client.lock(self.name, permits=2, lease=600),
                      self.client.lock_all([self.name, self.name + "/b"], permits=2)):
             for request in REQUESTS:
-                with self.subTest(request.__name__, members=lock.members):
+                with self.subTest(request.__name__, members=lock._wanted()):
                     first, second = request(lock), request(lock)
                     holds = one(next, first).result(), two(next, second).result()
                     seen = three(lambda: [(hold.token, hold.slot) for hold in holds]).result()
@@ -107,28 +108,25 @@ class Threads(Strict):
             self.assertEqual(self.tokens(), [])
             self.assertRaisesRegex(RuntimeError, "not acquired", hold.release)
 
-    def test_with_below_acquire_is_refused_and_beside_it_takes_over(self):
-        lock = self.client.lock(self.name)
+    def test_a_request_has_nothing_of_a_lock_even_while_it_is_granted(self):
+        request = self.client.lock(self.name)
+        with request as lock:
+            for name in "token release check is_valid slot lease_id extend progress lost_cause members".split():
+                with self.holds_nothing():
+                    getattr(request, name)
+            for each in request, [request]:
+                with self.holds_nothing():
+                    self.fence(each)
+            self.assertEqual((self.tokens(), self.fence(lock)), ([lock.token], "NO_KIT"))
+        self.assertRaisesRegex(AttributeError, "no attribute 'locked'", getattr, request, "locked")
 
-        def helper():
-            with lock:
-                pass
-
-        token = lock.acquire().token
-        self.assertRaisesRegex(RuntimeError, "not reentrant", helper)
-        with self.assertWarnsRegex(RuntimeWarning, "takes over"), lock:
-            self.assertEqual(self.tokens(), [token])
-        self.assertEqual(self.tokens(), [])
-
-    def test_with_on_the_lock_object_ends_no_hold_that_the_program_has(self):
-        lock = self.client.lock(self.name)
-        jobs = [lock.acquire()]
-        with self.assertRaisesRegex(RuntimeError, "already acquired"), lock:
-            self.fail("two workers under one hold")
-        self.assertEqual(self.tokens(), [jobs[0].token])
-        with jobs.pop():
-            pass
-        self.assertEqual(self.tokens(), [])
+    def test_with_on_the_request_ends_no_lock_from_acquire(self):
+        request = self.client.lock(self.name)
+        lock = request.acquire()
+        with self.assertRaises(fencelock.LockTimeout), request:
+            self.fail("two workers under one lock")
+        self.assertEqual(self.tokens(), [lock.token])
+        lock.release()
 
     def test_a_job_of_a_pool_ends_no_hold_of_an_earlier_job(self):
         lock, pool = self.client.lock(self.name), self.thread()
@@ -137,70 +135,64 @@ class Threads(Strict):
             with lock:
                 self.fail("two workers under one hold")
 
-        token = pool(lambda: lock.acquire().token).result()
+        hold = pool(lock.acquire).result()
         for job in deploy, lock(self.fail):
-            self.assertRaisesRegex(RuntimeError, "already acquired", pool(job).result)
-        self.assertEqual(self.tokens(), [token])
-        pool(lock.release).result()
+            self.assertRaises(fencelock.LockTimeout, pool(job).result)
+        self.assertEqual(self.tokens(), [hold.token])
+        pool(hold.release).result()
 
-    def test_with_on_a_hold_of_another_thread_warns_of_the_second_request(self):
+    def test_with_on_a_lock_is_refused_on_every_thread(self):
+        def helper():
+            with self.one_grant(), hold:
+                self.fail("the block runs")
+
         hold = self.client.lock(self.name, permits=2).acquire()
-        self.assertRaisesRegex(RuntimeWarning, "a new request", self.thread()(hold.__enter__).result)
+        helper()
+        self.thread()(helper).result()
         self.assertEqual(self.tokens(), [hold.token])
         hold.release()
 
-    def test_with_ends_the_hold_that_it_enters(self):
+    def test_each_concurrent_acquire_of_a_task_gets_its_own_lock(self):
         async def main():
             async with fencelock.aio.Client(self.node.endpoints) as client:
                 lock = client.lock(self.name, permits=2)
                 holds = await asyncio.gather(lock.acquire(), lock.acquire())
                 older, newer = sorted(holds, key=lambda hold: hold.token)
-                async with newer:
-                    pass
+                with self.one_grant():
+                    async with newer:
+                        self.fail("the block runs")
+                await newer.release()
                 self.assertEqual(self.tokens(), [older.token])
                 await older.release()
 
         asyncio.run(main())
 
-    def test_only_a_generator_itself_releases_its_block_on_another_thread(self):
+    def test_a_generator_releases_its_block_early_on_another_thread(self):
         def releasing_early():
             with lock as hold:
                 yield hold
-                lock.release()
+                hold.release()
                 yield self.tokens()
 
         lock, request = self.client.lock(self.name), releasing_early()
         hold = self.thread()(next, request).result()
-        self.assertRaisesRegex(RuntimeError, "inside its `with` block", lock.release)
+        with self.holds_nothing():
+            lock.release()
         self.assertEqual(self.tokens(), [hold.token])
         self.assertEqual(list(request), [[]])
 
-    def test_a_generator_releases_its_own_hold_through_the_lock_object_on_any_thread(self):
-        def before_try():
-            hold = lock.acquire()
-            try:
-                yield hold
-                self.assertEqual((lock.token, self.fence(lock)), (hold.token, "NO_KIT"))
-            finally:
-                lock.release()
-
-        def inside_try():
-            try:
-                yield lock.acquire()
-            finally:
-                lock.release()
-
+    def test_a_generator_releases_its_own_lock_on_any_thread_and_in_any_context(self):
         def in_new_context(pool):
             return lambda *call: pool(contextvars.Context().run, *call)
 
         threads = [self.thread() for _ in range(3)]
         pools = threads, [in_new_context(thread) for thread in threads]
-        for request, (one, two, three) in itertools.product((before_try, inside_try), pools):
+        for request, (one, two, three) in itertools.product(REQUESTS, pools):
             lock = self.client.lock(self.name, permits=2)
-            first, second = request(), request()
+            first, second = request(lock), request(lock)
             kept = one(next, first).result().token
             two(next, second).result()
-            self.assertIsInstance(three(next, request()).exception(), (fencelock.LockTimeout, RuntimeError))
+            self.assertIsInstance(three(next, request(lock)).exception(), fencelock.LockTimeout)
             self.assertEqual(len(self.tokens()), 2)
             one(list, second).result()
             self.assertEqual(self.tokens(), [kept])
@@ -209,12 +201,9 @@ class Threads(Strict):
 
     def test_a_generator_around_an_event_loop_does_not_make_its_tasks_one_request(self):
         async def request(lock, may_end):
-            try:
-                hold = await lock.acquire()
-                await may_end.wait()
-                self.assertEqual(lock.token, hold.token)
-            finally:
-                await lock.release()
+            hold = await lock.acquire()
+            await may_end.wait()
+            await hold.release()
 
         async def main():
             async with fencelock.aio.Client(self.node.endpoints) as client:
@@ -223,7 +212,7 @@ class Threads(Strict):
                     tasks.append(asyncio.create_task(request(lock, may_end)))
                     await asyncio.to_thread(wait_for, lambda: len(self.tokens()) == len(tasks), "the grant")
                 tokens = self.tokens()
-                with self.assertRaisesRegex(RuntimeError, "not acquired"):
+                with self.assertRaises(fencelock.LockTimeout):
                     await asyncio.create_task(request(lock, None))
                 for may_end, task in zip(ends, tasks):
                     self.assertEqual(self.tokens(), tokens)
@@ -234,68 +223,37 @@ class Threads(Strict):
 
         self.assertEqual(next(asyncio.run(main()) for _ in range(1)), [])
 
-    def test_another_context_on_the_thread_of_a_block_cannot_release_it(self):
-        lock = self.client.lock(self.name)
-        with lock as hold:
-            self.assertRaisesRegex(RuntimeError, "inside its `with` block", contextvars.Context().run, lock.release)
-            self.assertEqual(self.tokens(), [hold.token])
+    def test_a_lock_that_another_thread_has_released_never_means_its_successor(self):
+        request = self.client.lock(self.name)
+        lock = request.acquire()
+        self.thread()(lock.release).result()
+        with request as successor:
+            self.assertRaises(fencelock.LockLost, lock.check)
+            self.assertRaises(fencelock.LockLost, self.fence, lock)
+            self.assertRaisesRegex(RuntimeError, "not acquired", lock.release)
+            self.assertEqual((lock.is_valid(), self.tokens()), (False, [successor.token]))
 
-    def test_a_stranger_that_ends_a_hold_of_acquire_is_warned_and_the_holder_learns_of_it(self):
-        for end in lambda: lock.release(), lambda: lock.__exit__(None, None, None):
-            lock = self.client.lock(self.name)
-            hold = lock.acquire()
-            with self.assertWarnsRegex(RuntimeWarning, "did not acquire") as caught:
-                self.thread()(end).result()
-            self.assertEqual(caught.filename, __file__)
-            successor = self.thread()(lock.acquire).result()
-            for own in lock, hold:
-                self.assertRaises(fencelock.LockLost, own.check)
-                self.assertFalse(own.is_valid())
-            successor.release()
-            with lock:
-                lock.check()
-
-    def test_a_refused_thread_releases_nothing_in_its_next_context(self):
-        lock, other = self.client.lock(self.name), self.thread()
-        hold = lock.acquire()
-        self.assertIsInstance(other(contextvars.Context().run, lock.acquire).exception(), fencelock.LockTimeout)
-        self.assertIsInstance(other(contextvars.Context().run, lock.release).exception(), RuntimeError)
-        self.assertEqual(self.tokens(), [other(lambda: hold.token).result()])
-        hold.release()
-
-    def test_a_release_from_a_pool_warns_after_a_refused_request(self):
+    def test_a_closing_hook_releases_nothing_through_the_request(self):
         def in_new_context(pool):
             return lambda call: pool(contextvars.Context().run, call)
 
         one, two, three = self.thread(), self.thread(), self.thread()
-        for holder, rival, releaser in map(in_new_context, (one, two, one)), (one, two, three):
+        for holder, rival, releaser in map(in_new_context, (one, two, one)), (one, two, three), (one, two, two):
             lock = self.client.lock(self.name)
             hold = holder(lock.acquire).result()
             self.assertIsInstance(rival(lock.acquire).exception(), fencelock.LockTimeout)
-            self.assertRaisesRegex(RuntimeWarning, "use the object", releaser(lock.release).result)
+            with self.holds_nothing():
+                releaser(lambda: lock.release()).result()
             self.assertEqual(self.tokens(), [hold.token])
             releaser(hold.release).result()
 
-    def test_the_holder_releases_without_a_warning_after_a_refused_request(self):
-        lock, rival = self.client.lock(self.name), self.thread()
-
-        def job():
-            lock.acquire()
-            self.assertIsInstance(rival(lock.acquire).exception(), fencelock.LockTimeout)
-            self.assertRaisesRegex(RuntimeError, "not acquired.*use the object", rival(lock.release).result)
-            lock.release()
-
-        job()
-        self.thread()(job).result()
-        self.assertEqual(self.tokens(), [])
-
-    def test_a_listener_means_the_hold_that_it_is_about(self):
+    def test_only_the_listener_of_the_lost_grant_runs(self):
         told = queue.Queue()
 
         def give_up(_cause):
-            token = lock.token
+            token = younger.token
             with contextlib.suppress(fencelock.LockLost):
-                lock.release()
+                younger.release()
             told.put(token)
 
         async def give_up_later(cause):
@@ -307,7 +265,7 @@ class Threads(Strict):
             token = younger.token
             output(TOOL, "force-release", self.name, f"--token={token}", "--by=ops", "--reason=test", env=self.env)
             self.assertEqual(told.get(timeout=PATIENCE), token)
-            self.assertEqual(self.tokens(), [older.token])
+            self.assertEqual((self.tokens(), told.qsize()), ([older.token], 0))
             older.release()
 
     def test_a_listener_that_calls_exit_is_logged(self):
@@ -321,31 +279,27 @@ class Threads(Strict):
     def test_a_release_by_the_listener_hides_no_loss_from_the_block(self):
         def give_up(_cause):
             with contextlib.suppress(fencelock.LockLost):
-                released.release()
+                hold.release()
             told.put(None)
 
         lock, told = self.client.lock(self.name, on_lost=give_up), queue.Queue()
-        for uses_hold in False, True:
-            with self.assertRaisesRegex(fencelock.LockLost, "operator"), lock as hold:
-                released = hold if uses_hold else lock
-                self.node.lose(self.name)
-                told.get(timeout=PATIENCE)
+        with self.assertRaisesRegex(fencelock.LockLost, "operator"), lock as hold:
+            self.node.lose(self.name)
+            told.get(timeout=PATIENCE)
 
-    def test_a_listener_knows_a_hold_that_was_acquired_again_inside_the_block(self):
+    def test_the_listener_of_a_request_runs_for_each_of_its_grants(self):
         told = queue.Queue()
-        lock = self.client.lock(self.name, on_lost=lambda _: told.put(lock.token))
-        with lock:
-            for _ in range(2):
-                token = lock.token
-                self.node.lose(self.name)
-                self.assertEqual(told.get(timeout=PATIENCE), token)
-                self.assertRaises(fencelock.LockLost, lock.release)
-                lock.acquire()
+        request = self.client.lock(self.name, on_lost=told.put)
+        for _ in range(2):
+            lock = request.acquire()
+            self.node.lose(self.name)
+            self.assertEqual(told.get(timeout=PATIENCE), lock.lost_cause)
+            self.assertRaises(fencelock.LockLost, lock.release)
 
     def test_a_release_by_the_listener_does_not_make_committed_work_repeat(self):
         def give_up(_cause):
             with contextlib.suppress(fencelock.LockLost):
-                lock.release()
+                hold.release()
             told.put(None)
 
         lock, told = self.client.lock(self.name, on_lost=give_up), queue.Queue()
@@ -394,10 +348,10 @@ class Threads(Strict):
         def on_waiter():
             called.set()
             may_continue.wait(PATIENCE)
-            answers.put(lock.is_valid())
+            answers.put(first.is_valid())
 
         lock = self.client.lock(self.name, wait=PATIENCE, on_waiter=on_waiter)
-        with lock:
+        with lock as first:
             waiter = self.thread()(lambda: self.connect().lock(self.name, wait=PATIENCE).acquire().release())
             self.assertTrue(called.wait(PATIENCE))
         waiter.result()
@@ -405,20 +359,15 @@ class Threads(Strict):
             may_continue.set()
             self.assertFalse(answers.get(timeout=PATIENCE))
 
-    def test_a_hold_is_a_lock_that_can_be_acquired_again(self):
-        lock, other = self.client.lock(self.name), self.thread()
-        earlier = lock.acquire()
-        self.assertIsInstance(earlier, fencelock.Lock)
+    def test_a_request_can_be_acquired_again_and_a_lock_cannot(self):
+        request = self.client.lock(self.name)
+        earlier = request.acquire()
+        self.assertEqual((type(request), type(earlier)), (fencelock.LockRequest, fencelock.Lock))
         earlier.release()
-        with lock as hold:
-            self.assertFalse(earlier.is_valid())
-        for _ in range(2):
-            again = hold.acquire()
-            self.assertEqual([[each.token] for each in (lock, hold, again)], [self.tokens()] * 3)
-            hold.release()
-        with hold:
-            self.assertEqual([other(lambda: hold.token).result()], self.tokens())
-        self.assertEqual(self.tokens(), [])
+        with self.one_grant():
+            earlier.acquire()
+        with request as lock:
+            self.assertEqual((earlier.is_valid(), self.tokens()), (False, [lock.token]))
 
     def test_a_decorator_gives_each_call_its_hold(self):
         other, third = self.thread(), self.thread()
@@ -430,31 +379,20 @@ class Threads(Strict):
 
             self.assertEqual(slots(), (0, 1))
 
-    def test_the_lock_object_warns_strangers_after_several_holders(self):
-        lock, stranger = self.client.lock(self.name), self.thread()
+    def test_any_thread_can_fence_with_a_lock_after_several_grants(self):
+        request, stranger = self.client.lock(self.name), self.thread()
         for _ in range(2):
-            with lock:
-                self.assertEqual(stranger(lambda: (lock.token, self.fence(lock))).result(), (lock.token, "NO_KIT"))
-        self.thread()(lambda: lock.acquire().release()).result()
-        with lock as hold:
-            self.assertEqual((self.fence(lock), stranger(self.fence, hold).result()), ("NO_KIT", "NO_KIT"))
-            for several in lock, [lock]:
-                self.assertEqual(stranger(self.fence, several).result(), "NOT_A_HOLD")
-            self.assertEqual(stranger(fencelock.postgresql.claim, None, lock).exception().reason, "NOT_A_HOLD")
-            with self.assertWarnsRegex(RuntimeWarning, "several holders") as caught:
-                self.assertEqual(stranger(lambda: lock.token).result(), hold.token)
-            self.assertEqual(caught.filename, __file__)
+            self.thread()(lambda: request.acquire().release()).result()
+            with request as lock:
+                self.assertEqual(stranger(self.fence, lock).result(), "NO_KIT")
 
-    def test_a_stranger_that_calls_exit_ends_no_hold_that_may_be_in_use(self):
-        lock, one, two = self.client.lock(self.name, permits=4), self.thread(), self.thread()
-        with lock as own:
-            holds = [thread(lock.__enter__).result() for thread in (one, two, self.thread())]
-            lock.__exit__(None, None, None)
-            self.assertEqual(len(self.tokens()), 4)
-            one(lock.__exit__, None, None, None).result()
-            self.assertEqual(self.tokens(), [own.token, holds[1].token, holds[2].token])
-            lock.__exit__(None, None, None)
-            wait_for(lambda: self.tokens() == [own.token], "the releases")
+    def test_direct_calls_of_enter_and_exit_are_refused_and_end_no_lock(self):
+        request = self.client.lock(self.name, permits=4)
+        with request as own:
+            for call in lambda: request.__enter__(), lambda: request.__exit__(None, None, None):
+                self.assertRaisesRegex(TypeError, r"call acquire\(\), and release\(\) on its result", call)
+                self.assertIsInstance(self.thread()(call).exception(), TypeError)
+            self.assertEqual(self.tokens(), [own.token])
 
     def test_threads_wait_for_each_other_with_every_option(self):
         other = self.thread()
@@ -466,7 +404,7 @@ class Threads(Strict):
                     token = first.token
                     for wait in 0, 0.05:
                         self.assertIsInstance(other(lock.acquire, wait).exception(), fencelock.LockTimeout)
-                    second = other(lock(lambda: lock.token))
+                    second = other(lock(lambda: fencelock.current_lock().token))
                 self.assertGreater(second.result(), token)
 
     def test_only_one_thread_works_under_a_lease_id(self):
@@ -488,15 +426,17 @@ class Threads(Strict):
         with self.assertWarnsRegex(RuntimeWarning, "`shared` has no effect"):
             self.client.lock_all([fencelock.Member(self.name, shared=True, permits=2)]).acquire().release()
         with self.assertWarnsRegex(RuntimeWarning, "has_waiter has no effect"):
-            self.assertFalse(self.client.lock(self.name, lease=600).has_waiter)
+            self.assertFalse(self.client.lock(self.name, lease=600).acquire().has_waiter)
 
-    def test_zero_permits_warn_unless_they_are_the_default(self):
+    def test_zero_permits_are_refused_and_none_is_an_ordinary_lock(self):
         for request in self.client.lock, lambda name, **options: self.client.lock_all([name], **options):
-            with self.assertWarnsRegex(RuntimeWarning, "permits=0 requests an ordinary lock"):
-                request(self.name, permits=0)
-            with warnings.catch_warnings():
-                warnings.simplefilter("error")
-                request(self.name)
+            self.assertRaisesRegex(fencelock.InvalidArgument, "at least 1.*pass None", request, self.name, permits=0)
+            with request(self.name, permits=None) as lock:
+                self.assertEqual(lock.mode, "exclusive")
+                members = lock.members
+            self.client.lock_all(members).acquire().release()
+        empty_pool = self.client.lock_all([fencelock.Member(self.name, permits=0)])
+        self.assertRaisesRegex(fencelock.InvalidArgument, "at least 1", empty_pool.acquire)
 
     def test_a_fast_lock_without_redis_notices_a_waiter(self):
         with self.client.lock(self.name, fast=True) as hold:
@@ -532,9 +472,9 @@ class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
         lock = self.aio.lock(self.name, permits=2)
         for request in by_async_statement(), by_async_stack():
             theirs = await asyncio.ensure_future(request.__anext__())
-            async with await lock.acquire() as mine:
+            async with lock as mine:
                 self.assertIsInstance(mine, fencelock.aio.Lock)
-                self.assertEqual((theirs.slot, mine.slot, lock.slot), (0, 1, 1))
+                self.assertEqual((theirs.slot, mine.slot), (0, 1))
                 self.assertEqual([hold async for hold in request], [])
                 self.assertEqual(self.tokens(), [mine.token])
 
@@ -554,58 +494,36 @@ class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
         async def rival():
             asyncio.current_task().cancel()
             try:
-                await lock.acquire()
+                await request.acquire()
             finally:
-                await lock.release()
+                await request.release()
 
-        before = contextvars.copy_context()
-        lock = await self.aio.lock(self.name).acquire()
-        with self.assertRaisesRegex(RuntimeError, "not acquired"):
-            await before.run(asyncio.create_task, rival())
+        request = self.aio.lock(self.name)
+        lock = await request.acquire()
+        with self.holds_nothing():
+            await asyncio.create_task(rival())
         self.assertEqual(self.tokens(), [lock.token])
 
-    async def test_only_a_block_and_what_it_started_release_its_hold_through_the_lock_object(self):
-        async def never_acquiring():
-            try:
-                await asyncio.sleep(PATIENCE)
-                await lock.acquire()
-            finally:
-                await lock.release()
-
-        async def work():
-            for stranger in strangers:
-                stranger.cancel()
-                with self.assertRaisesRegex(RuntimeError, "inside its `with` block"):
-                    await stranger
-            self.assertEqual(self.tokens(), [lock.token])
-            await asyncio.create_task(lock.release())
+    async def test_a_task_that_a_block_started_can_release_it(self):
+        async def work(hold=None):
+            await asyncio.create_task((hold or fencelock.current_lock()).release())
             self.assertEqual(self.tokens(), [])
-
-        async def by_block():
-            async with lock:
-                await work()
 
         @contextlib.asynccontextmanager
         async def wrapped():
-            async with lock:
-                yield
-
-        async def by_wrapper():
-            async with wrapped():
-                await work()
+            async with lock as hold:
+                yield hold
 
         lock = self.aio.lock(self.name)
-        for request in by_block, by_wrapper, lock(work):
-            strangers = [asyncio.create_task(never_acquiring())]
-            await lock.acquire()
-            strangers.append(asyncio.create_task(never_acquiring()))  # of an earlier hold
-            await asyncio.create_task(lock.release())
-            await request()
+        await lock(work)()
+        for manager in lock, wrapped():
+            async with manager as hold:
+                await work(hold)
 
     async def test_a_thread_that_a_block_started_can_release_it(self):
         lock = self.client.lock(self.name)
-        async with lock:
-            await asyncio.to_thread(lock.release)
+        async with lock as hold:
+            await asyncio.to_thread(hold.release)
             self.assertEqual(self.tokens(), [])
 
     async def test_holds_from_a_pool_are_released_in_it(self):
@@ -616,13 +534,10 @@ class Tasks(Strict, unittest.IsolatedAsyncioTestCase):
             await asyncio.to_thread(holds.pop().release)
             self.assertEqual(self.tokens(), [hold.token for hold in holds])
 
-    async def test_only_a_task_that_the_holder_started_can_fence_with_the_lock_object(self):
-        lock = self.aio.lock(self.name)
-        await asyncio.create_task(lock(asyncio.sleep)(0))
+    async def test_any_task_can_fence_with_a_lock(self):
         stranger = contextvars.copy_context()
-        async with lock:
-            self.assertEqual(await asyncio.to_thread(self.fence, lock), "NO_KIT")
-            self.assertEqual(await stranger.run(asyncio.create_task, asyncio.to_thread(self.fence, lock)), "NOT_A_HOLD")
+        async with self.aio.lock(self.name) as lock:
+            self.assertEqual(await stranger.run(asyncio.create_task, asyncio.to_thread(self.fence, lock)), "NO_KIT")
 
     async def test_only_one_task_works_under_a_lease_id(self):
         work = self.aio.locked(self.name, lease=600, lease_id=fencelock.new_lease_id(), wait=PATIENCE)(asyncio.sleep)

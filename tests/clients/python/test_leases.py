@@ -13,7 +13,8 @@ class Leases(Case):
     def test_a_printed_lease_has_its_name_and_token_but_not_its_id(self):
         lock = self.client.lock("printed", lease=600)
         with lock as hold:
-            self.assertEqual({repr(lock), str(hold)}, {f"<Lock 'printed', token {hold.token}>"})
+            self.assertEqual(repr(lock), "<LockRequest 'printed'>")
+            self.assertEqual(str(hold), f"<Lock 'printed', token {hold.token}>")
         self.assertEqual(repr(hold), "<Lock 'printed'>")
 
     def test_a_fake_without_our_constructor_can_be_printed(self):
@@ -51,7 +52,7 @@ class Leases(Case):
                 proxy.is_closed = True
                 proxy.disconnect()
             proxy.is_closed = False
-            self.assertRaises(fencelock.LockTimeout, lock.__enter__)
+            self.assertRaises(fencelock.LockTimeout, lock.acquire)
             hold.release()
             self.assertEqual(self.tokens(), [])
             self.assertRaisesRegex(RuntimeError, "not acquired", hold.release)

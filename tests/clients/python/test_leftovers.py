@@ -79,11 +79,10 @@ class Leftovers(Case):
 
     def test_queries_watches_and_elections(self):
         def cycle():
-            tokens = queue.Queue()
-            with self.client.election(self.name, on_elected=tokens.put) as election:
-                tokens.get(timeout=PATIENCE)
+            with self.client.election(self.name, on_error=str) as election:
+                token = wait_for(lambda: election.token, "the leadership")
                 election.resign()
-                tokens.get(timeout=PATIENCE)
+                wait_for(lambda: election.token > token, "the next leadership")
             self.assertRaises(fencelock.InvalidArgument, self.client.election, "")
             self.assertRaises(fencelock.InvalidArgument, self.client.describe, "")
             self.client.history(self.name)

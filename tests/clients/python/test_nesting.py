@@ -3,7 +3,6 @@ import asyncio
 import contextlib
 import math
 import unittest
-import warnings
 from concurrent.futures import ThreadPoolExecutor
 
 import fencelock
@@ -43,10 +42,9 @@ class SameName(Case):
 
         asyncio.run(main())
 
-    def test_a_blocking_acquire_waits_as_in_earlier_releases(self):
-        with self.client.lock(self.name) as hold:
-            self.thread()(lambda: wait_for(self.waiters, "the waiter") and hold.release())
-            self.client.lock(self.name, wait=PATIENCE).acquire().release()
+    def test_so_is_a_blocking_acquire(self):
+        with self.client.lock(self.name), self.refused():
+            self.client.lock(self.name, wait=math.inf).acquire()
 
     def test_a_request_waits_for_a_hold_that_another_thread_can_end(self):
         stack = contextlib.ExitStack()
@@ -63,9 +61,8 @@ class Pools(Case):
         lock, in_pool = self.client.lock(self.name), self.thread()
 
         def request():
-            with lock as hold, warnings.catch_warnings():
-                warnings.simplefilter("ignore")
-                self.assertEqual(in_pool(lambda: lock.token).result(), hold.token)
+            with lock as hold:
+                self.assertEqual([in_pool(lambda: hold.token).result()], self.tokens())
 
         for _ in range(2):
             with ThreadPoolExecutor(1) as server:

@@ -50,7 +50,7 @@ class Page(Case):
                     self.check(code)
 
     def options(self, section):
-        names = {"fencelock": fencelock, "secret": "secret", "start": id, "stop": id}
+        names = {"fencelock": fencelock, "secret": "secret"}
         return [eval(f"dict({example})", names) for example in pages.option_examples("python", section)]
 
     def test_the_examples_of_options_are_accepted(self):

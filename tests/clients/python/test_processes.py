@@ -26,7 +26,7 @@ class Processes(Case):
             lock = client.lock(name).acquire()
             next(watch)  # a fork during the first callback can hang in Python itself: python/cpython#112275
             if os.fork() == 0:
-                for use in election.is_leader, election.resign, watch.__next__, lock.check, lock.__enter__:
+                for use in election.is_leader, election.resign, watch.__next__, lock.check, lock.progress:
                     try:
                         use()
                     except fencelock.Error as error:

@@ -38,7 +38,7 @@ class DroppedBlocks(Case):
         self.assert_stays_held(lambda lock: (lock.__exit__, lock.__enter__()))
 
     def test_a_statement_of_an_unknown_interpreter_still_releases_its_lock(self):
-        with mock.patch("fencelock._block._WITH_OPCODES", set()), self.client.lock(self.name) as hold:
+        with mock.patch("fencelock._request._WITH_OPCODES", set()), self.client.lock(self.name) as hold:
             self.assertEqual(self.tokens(), [hold.token])
         self.assertEqual(self.tokens(), [])
 
@@ -92,7 +92,7 @@ class OtherProcesses(Case):
 
     def test_nothing_that_has_a_session_is_pickled(self):
         with self.client.lock("l") as hold, self.client.election("e") as election, self.client.watch("w") as watch:
-            for value in self.connect(fencelock.aio.Client), self.client.lock, hold, election, watch:
+            for value in self.connect(fencelock.aio.Client), self.client.lock("r"), hold, election, watch:
                 for protocol in 0, pickle.HIGHEST_PROTOCOL:
                     self.assertRaisesRegex(ValueError, "in that process", pickle.dumps, value, protocol)
             self.assertEqual(copy.copy(hold).token, hold.token)

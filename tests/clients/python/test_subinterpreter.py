@@ -50,17 +50,15 @@ class Subinterpreter(Case):
         _, *lines = self.lines("""
             def work(*_):
                 raise fencelock.Error("accepted")
-            def elect(listener):
-                client.election(name, **{listener: id}).close(), work()
             for call in (lambda: client.lead(name, work),
                          lambda: asyncio.new_event_loop().run_until_complete(fencelock.aio.Client().lead(name, work)),
-                         lambda: elect("on_elected"), lambda: elect("on_deposed"), lambda: elect("on_loss")):
+                         lambda: (client.lock(name, on_lost=id), work())):
                 try:
                     call()
                 except fencelock.Error as error:
                     print(error)
         """)
-        self.assertEqual(len(lines), 5, lines)
+        self.assertEqual(len(lines), 3, lines)
         for line in lines:
             self.assertIn(SETTING if sys.version_info >= (3, 12) else "accepted", line)
 

@@ -1,4 +1,4 @@
-"""What only Python has, with asyncio: shared lock objects, cancellation and generators."""
+"""What only Python has, with asyncio: shared requests, cancellation and generators."""
 import asyncio
 import contextlib
 import os
@@ -42,13 +42,11 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
             self.assertEqual(len(set(await asyncio.gather(*(work() for _ in range(10))))), 10)
 
     async def test_a_lock_from_wait_for_belongs_to_the_caller(self):
-        await asyncio.wait_for(self.lock.acquire(), PATIENCE)
+        hold = await asyncio.wait_for(self.lock.acquire(), PATIENCE)
         rival = asyncio.create_task(self.lock(asyncio.sleep)(0))
         await until(self.waiters)
-        async with self.lock:
-            with self.assertRaisesRegex(RuntimeError, "not reentrant"):
-                await self.lock.__aenter__()
-            self.assertFalse(rival.done())
+        self.assertEqual((self.tokens(), rival.done()), ([hold.token], False))
+        await hold.release()
         await rival
 
     async def test_helpers_see_the_token_of_their_task(self):
@@ -56,31 +54,31 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
 
         @lock
         async def work():
-            self.assertEqual(await asyncio.to_thread(lambda: lock.token), lock.token)
-            return lock.token
+            self.assertEqual(await asyncio.to_thread(fencelock.current_lock), fencelock.current_lock())
+            return fencelock.current_lock().token
 
-        async with lock:
-            self.assertGreater(await asyncio.create_task(work()), lock.token)
+        async with lock as outer:
+            self.assertGreater(await asyncio.create_task(work()), outer.token)
 
     async def test_a_helper_that_outlives_its_hold_gets_no_other(self):
         go = asyncio.Event()
 
-        async def helper():
+        async def helper(hold):
             await go.wait()
-            return await asyncio.to_thread(self.lock.is_valid)
+            return await asyncio.to_thread(hold.is_valid)
 
         async def start(then):
             with contextlib.suppress(fencelock.LockLost, asyncio.TimeoutError):
-                async with self.lock:
-                    task = asyncio.create_task(helper())
+                async with self.lock as hold:
+                    task = asyncio.create_task(helper(hold))
                     await then
             return task
 
         helpers = [await start(self.lose()), await start(asyncio.wait_for(go.wait(), 0.001)),
                    await asyncio.create_task(start(asyncio.sleep(0))), await start(asyncio.sleep(0))]
-        async with self.lock:
+        async with self.lock as current:
             go.set()
-            self.assertEqual(await asyncio.gather(*helpers, helper()), [False, False, False, True, True])
+            self.assertEqual(await asyncio.gather(*helpers, helper(current)), [False] * 4 + [True])
 
     async def test_a_future_that_would_run_after_the_release_is_refused(self):
         self.assertRaisesRegex(TypeError, "after the release", self.client.locked(self.name)(asyncio.ensure_future),
@@ -194,9 +192,10 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
         await until(lambda: not self.tokens() and not self.waiters())
 
     async def test_a_listener_can_be_a_coroutine(self):
-        tokens = asyncio.Queue()
-        async with self.aio.election(self.name, on_elected=tokens.put) as election:
-            self.assertEqual(await asyncio.wait_for(tokens.get(), PATIENCE), election.token)
+        causes = asyncio.Queue()
+        lock = await self.aio.lock(self.name, on_lost=causes.put).acquire()
+        self.node.lose(self.name)
+        self.assertEqual(await asyncio.wait_for(causes.get(), PATIENCE), lock.lost_cause)
 
     async def test_a_closing_client_awaits_its_listeners_before_it_releases(self):
         async def stop_work(cause):
@@ -206,17 +205,15 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
 
         causes = []
         async with self.connect(fencelock.aio.Client) as client:
-            await until(client.election(self.name, on_deposed=stop_work).is_leader)
-        self.assertEqual((causes, self.tokens()), (["client_closed"], []))
-        async with self.connect(fencelock.aio.Client) as client:
             lock = await client.lock(self.name, on_lost=stop_work).acquire()
-        self.assertEqual((causes, self.tokens()), (["client_closed"] * 2, []))
+        self.assertEqual((causes, self.tokens()), (["client_closed"], []))
         await lock.release()
 
     async def test_a_close_that_blocks_the_loop_does_not_wait_for_a_task(self):
         client, causes = fencelock.aio.Client(self.node.endpoints, ttl=3600, timeout=3600), asyncio.Queue()
-        await until(client.election(self.name, on_deposed=causes.put).is_leader)
+        lock = await client.lock(self.name, on_lost=causes.put).acquire()
         client.close()
+        await lock.release()
         self.assertEqual((await asyncio.wait_for(causes.get(), PATIENCE)).name, "client_closed")
 
     async def test_the_deadline_of_a_lease_stops_work_after_the_client_has_closed(self):

@@ -13,12 +13,12 @@ def reach_limit():
 class ThreadLimit(Case):
     def test_each_loss_is_reported_and_its_listener_can_use_the_client(self):
         self.assertEqual(self.output("""
-            lost, deposed = threading.Event(), threading.Semaphore(0)
+            lost, later = threading.Event(), threading.Semaphore(0)
             client.lock(name, on_lost=print).acquire().release()
             reach_limit()
             hold = client.lock(name, max_hold=1, on_lost=lambda _: (client.describe(name), lost.set())).acquire()
-            with client.election(name + "/leader", max_hold=1, on_deposed=lambda _: deposed.release()):
-                print(lost.wait(30) and deposed.acquire(timeout=30) and deposed.acquire(timeout=30))
+            other = client.lock(name + "/other", max_hold=1, on_lost=lambda _: later.release()).acquire()
+            print(lost.wait(30) and later.acquire(timeout=30))
             """, first=LIMIT), "True")
 
     def test_a_loss_listener_that_could_never_run_is_refused(self):

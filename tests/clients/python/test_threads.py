@@ -1,4 +1,4 @@
-"""What only Python has, with threads: shared lock objects, the decorator, arguments and errors."""
+"""What only Python has, with threads: shared requests, the decorator, arguments and errors."""
 import contextlib
 import dataclasses
 import copy
@@ -7,9 +7,9 @@ import math
 import pickle
 import queue
 import threading
-import warnings
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import timedelta
+from types import SimpleNamespace
 
 from case import Case
 from rig import PATIENCE, wait_for
@@ -18,64 +18,62 @@ import fencelock
 from fencelock._values import lost_cause
 
 
-class SharedObject(Case):
+class SharedRequest(Case):
     def test_a_second_thread_waits_and_gets_its_own_token(self):
         lock, other = self.client.lock(self.name, wait=math.inf), self.thread()
         with lock as entered:
-            self.assertEqual(entered.token, lock.token)
-            first, second = lock.token, other(lock(lambda: lock.token))
+            first, second = entered.token, other(lock(lambda: fencelock.current_lock().token))
             wait_for(self.waiters, "the second thread")
             self.assertFalse(second.done())
         self.assertGreater(second.result(PATIENCE), first)
 
     def test_a_refused_thread_neither_enters_nor_releases(self):
-        lock, other = self.client.lock(self.name).acquire(), self.thread()
-        self.assertIsInstance(other(lock.__enter__).exception(), fencelock.LockTimeout)
-        self.assertIsInstance(other(lock.release).exception(), RuntimeError)
-        self.assertFalse(other(lock.is_valid).result())
+        request, other = self.client.lock(self.name), self.thread()
+        lock = request.acquire()
+        self.assertIsInstance(other(request(self.fail)).exception(), fencelock.LockTimeout)
+        self.assertIsInstance(other(lambda: request.release()).exception(), TypeError)
         self.assertEqual(self.tokens(), [lock.token])
         lock.release()
 
     def test_a_hold_still_excludes_after_its_thread_has_ended(self):
-        lock = self.client.lock(self.name)
+        request = self.client.lock(self.name)
         with ThreadPoolExecutor(1) as pool:
-            pool.submit(lock.acquire).result()
-        self.assertIsInstance(self.thread()(lock.__enter__).exception(), fencelock.LockTimeout)
+            lock = pool.submit(request.acquire).result()
+        self.assertIsInstance(self.thread()(request(self.fail)).exception(), fencelock.LockTimeout)
         lock.release()
 
     def test_a_loser_never_sees_the_token_of_its_successor(self):
-        lock, other = self.client.lock(self.name), self.thread()
-        with self.assertRaises(fencelock.LockLost), lock:
+        request = self.client.lock(self.name)
+        with self.assertRaises(fencelock.LockLost), request as lock:
             first = lock.token
             self.node.lose(self.name)
-            second = other(lambda: lock.acquire().token).result()
+            second = self.thread()(request.acquire).result()
             wait_for(lambda: lock.lost_cause, "the loss")
             self.assertEqual((lock.token, self.thread()(lambda: lock.token).result()), (first, first))
-        self.assertEqual(self.tokens(), [second])
-        other(lock.release).result()
+        self.assertEqual(self.tokens(), [second.token])
+        second.release()
 
-    def test_a_helper_that_outlives_a_lost_hold_is_reported(self):
-        lock, helper = self.client.lock(self.name), self.thread()
-        with self.assertRaises(fencelock.LockLost), lock:
+    def test_a_helper_that_outlives_a_lost_hold_fails(self):
+        request, helper = self.client.lock(self.name), self.thread()
+        with self.assertRaises(fencelock.LockLost), request as lock:
             helper(lock.check).result()
             self.node.lose(self.name)
-        with lock, self.assertLogs("fencelock") as logs:
-            helper(lock.check).result()
-        self.assertIn("next holder's token", logs.output[0])
+        with request:
+            self.assertRaises(fencelock.LockLost, helper(lock.check).result)
 
-    def test_each_thread_takes_one_permit(self):
-        lock, other = self.client.lock(self.name, permits=2), self.thread()
-        kept = other(lambda: lock.acquire().token).result()
-        with lock:
-            self.assertIsInstance(self.thread()(lock.acquire).exception(), fencelock.LockTimeout)
-        self.assertEqual(self.tokens(), [kept])
-        other(lock.release).result()
+    def test_each_acquire_takes_one_permit(self):
+        request = self.client.lock(self.name, permits=2)
+        kept = request.acquire()
+        with request:
+            self.assertIsInstance(self.thread()(request.acquire).exception(), fencelock.LockTimeout)
+        self.assertEqual(self.tokens(), [kept.token])
+        kept.release()
 
     def test_entering_again_is_an_error_and_keeps_the_lock(self):
-        lock = self.client.lock(self.name, wait=None)
-        with lock.acquire():
-            for again in lock.__enter__, lock.acquire:
-                self.assertRaisesRegex(RuntimeError, "not reentrant", again)
+        request = self.client.lock(self.name, wait=None)
+        with request as lock:
+            for again in request(self.fail), request.acquire:
+                self.assertRaisesRegex(fencelock.LockTimeout, "not reentrant", again)
             self.assertEqual(self.tokens(), [lock.token])
         self.assertEqual(self.tokens(), [])
 
@@ -86,29 +84,9 @@ class SharedObject(Case):
             with lock:
                 pass
 
-        for again in helper, lock(print), lambda: contextlib.ExitStack().enter_context(lock):
-            self.assertRaisesRegex(RuntimeError, "not reentrant", again)
+        for again in helper, lambda: lock.acquire(), lambda: contextlib.ExitStack().enter_context(lock):
+            self.assertRaisesRegex(TypeError, "cannot be entered", again)
         self.assertEqual(self.tokens(), [lock.token])
-
-    def test_with_takes_over_silently_only_where_the_lock_was_acquired(self):
-        lock, pool = self.client.lock(self.name), self.thread()
-
-        def finish(held):
-            with held:
-                pass
-
-        with warnings.catch_warnings():
-            warnings.simplefilter("error", RuntimeWarning)
-            with (lambda: lock.acquire())():
-                pass
-            with contextlib.ExitStack() as stack:
-                stack.enter_context(lock.acquire())
-        with self.assertWarnsRegex(RuntimeWarning, "takes over"):
-            finish(lock.acquire())
-        with self.assertWarnsRegex(RuntimeWarning, "takes over"):
-            pool(lock.acquire).result()
-            pool(finish, lock).result()
-        self.assertEqual(self.tokens(), [])
 
     def test_another_thread_can_finish_the_work(self):
         lock, other = self.client.lock(self.name), self.thread()
@@ -120,24 +98,26 @@ class SharedObject(Case):
         self.assertEqual(self.tokens(), [])
 
     def test_an_early_release_hides_no_error_and_ends_no_other_hold(self):
-        lock, other = self.client.lock(self.name), self.thread()
-        with self.assertRaises(KeyError), lock:
+        request = self.client.lock(self.name)
+        with self.assertRaises(KeyError), request as lock:
             lock.release()
-            token = other(lambda: lock.acquire().token).result()
+            other = self.thread()(request.acquire).result()
             raise KeyError
-        self.assertEqual(self.tokens(), [token])
-        other(lock.release).result()
+        self.assertEqual(self.tokens(), [other.token])
+        other.release()
 
     def test_a_pause_inside_with(self):
-        with self.client.lock(self.name) as lock:
+        request = self.client.lock(self.name)
+        with request as lock:
             lock.release()
-            self.assertEqual([lock.acquire().token], self.tokens())
+            with request as again:
+                self.assertEqual([again.token], self.tokens())
         self.assertEqual(self.tokens(), [])
 
 
 class Lifetime(Case):
     def test_a_dropped_lock_of_a_dropped_client_is_kept_and_its_loss_logged(self):
-        for take in fencelock.Lock.acquire, lambda lock: contextlib.ExitStack().enter_context(lock):
+        for take in fencelock.LockRequest.acquire, lambda lock: contextlib.ExitStack().enter_context(lock):
             with self.assertWarnsRegex(ResourceWarning, "stays held"):
                 take(fencelock.Client(self.node.endpoints, ttl=600, timeout=PATIENCE).lock(self.name))
                 gc.collect()
@@ -158,7 +138,7 @@ class Lifetime(Case):
             self.client.close()
         self.assertEqual(caught.exception.cause.name, "client_closed")
         lock.release()
-        self.assertRaisesRegex(ValueError, "closed", lock.acquire)
+        self.assertRaisesRegex(ValueError, "closed", self.client.lock(self.name).acquire)
 
     def test_closing_waits_for_the_block_of_another_thread(self):
         rival = self.connect().lock(self.name, wait=0.3)
@@ -168,30 +148,6 @@ class Lifetime(Case):
             self.assertRaises(fencelock.LockTimeout, rival.acquire)
         rival.acquire().release()
 
-    def test_on_deposed_runs_once_after_a_slow_on_elected_which_is_logged(self):
-        events, gate = queue.Queue(), threading.Semaphore(0)
-        election = self.client.election(
-            self.name, on_elected=lambda _: (events.put("elected"), gate.acquire(), events.put("returned")),
-            on_deposed=lambda _: events.put("deposed"))
-        for end, expected in ((lambda: self.node.lose(self.name), ["returned", "deposed"]),
-                              (election.resign, ["returned"]), (election.close, ["returned"])):
-            self.assertEqual(events.get(timeout=PATIENCE), "elected")
-            with self.assertLogs("fencelock") as logs:
-                end()
-                wait_for(lambda: "on_elected still runs" in str(logs.output), "the warning")
-            gate.release()
-            self.assertEqual([events.get(timeout=PATIENCE) for _ in expected], expected)
-
-    def test_on_loss_runs_during_and_after_a_slow_on_elected(self):
-        events, gate = queue.Queue(), threading.Event()
-        self.client.election(self.name, on_elected=lambda _: (events.put("elected"), gate.wait()),
-                             on_deposed=lambda _: events.put("deposed"), on_loss=lambda cause: events.put(cause.name))
-        self.assertEqual(events.get(timeout=PATIENCE), "elected")
-        self.node.lose(self.name)
-        self.assertEqual(events.get(timeout=PATIENCE), "force_release")
-        gate.set()
-        self.assertEqual([events.get(timeout=PATIENCE) for _ in range(3)], ["deposed", "force_release", "elected"])
-
     def test_a_listener_of_a_closing_client_can_close_it_too(self):
         client, events = fencelock.Client(self.node.endpoints, ttl=3600, timeout=3600), queue.Queue()
 
@@ -200,33 +156,24 @@ class Lifetime(Case):
             events.put(cause.name)
 
         lock = client.lock(self.name + "/lock", on_lost=close).acquire()
-        client.election(self.name, on_elected=events.put, on_deposed=close)
-        events.get(timeout=PATIENCE)
+        second = client.lock(self.name, on_lost=close).acquire()
         threading.Thread(target=client.close, daemon=True).start()
         self.assertEqual([events.get(timeout=PATIENCE) for _ in range(2)], ["client_closed"] * 2)
-        self.assertRaises(fencelock.LockLost, lock.release)
-
-    def test_a_closing_client_stops_work_in_on_elected_before_it_releases(self):
-        threads, stop, holders, other = queue.Queue(), threading.Event(), [], self.connect()
-        self.client.election(self.name, on_elected=lambda _: (threads.put(threading.current_thread()), stop.wait()),
-                             on_deposed=lambda _: (holders.append(len(other.describe(self.name).holders)), stop.set()))
-        listeners = threads.get(timeout=PATIENCE)
-        self.client.close()
-        listeners.join(PATIENCE)
-        self.assertEqual(holders, [1])
+        for each in lock, second:
+            self.assertRaises(fencelock.LockLost, each.release)
 
     def test_a_running_listener_learns_of_a_loss_and_closes_the_client(self):
         causes, has_ended = queue.Queue(), threading.Event()
 
-        def lead(_):
+        def on_lost(_):
             with contextlib.suppress(fencelock.LockLost), self.client.lock(self.name, on_lost=causes.put):
                 self.node.lose(self.name)
                 causes.get(timeout=PATIENCE)
             self.client.close()
             has_ended.set()
 
-        self.client.election("leader", on_elected=lead)
-        gc.collect()
+        outer = self.client.lock("outer", on_lost=on_lost).acquire()
+        self.node.lose(outer.name)
         self.assertTrue(has_ended.wait(PATIENCE))
 
     def test_a_slow_reader_of_a_watch_gets_every_event(self):
@@ -278,7 +225,7 @@ class Decorator(Case):
             return [found.name for found in self.client.names(kind)], then and pay(then), fencelock.current_lock().name
 
         self.assertEqual(pay(1, then=2), (["invoice/1"], (["invoice/1", "invoice/2"], None, "invoice/2"), "invoice/1"))
-        self.assertRaisesRegex(RuntimeError, "not reentrant", pay, 1, then=1)
+        self.assertRaisesRegex(fencelock.LockTimeout, "not reentrant", pay, 1, then=1)
         self.assertRaises(RuntimeError, fencelock.current_lock)
         self.assertEqual((pay.__name__, list(self.client.names("invoice"))), ("pay", []))
         self.assertRaisesRegex(fencelock.InvalidArgument, "{nubmer}", self.client.locked("{nubmer}"), pay)
@@ -314,23 +261,22 @@ class Decorator(Case):
                         locked(contextlib.contextmanager(rows))):
             self.assertRaisesRegex(TypeError, "after the release", attempt)
 
-    def test_a_generator_that_is_returned_with_a_status_warns(self):
-        view = self.client.locked(self.name)(lambda body: (body, 200))
-        with self.assertWarnsRegex(RuntimeWarning, "after the release"):
-            view(part for part in "ab")
-        with warnings.catch_warnings():
-            warnings.simplefilter("error", RuntimeWarning)
-            view("ab")
+    def test_a_response_that_streams_from_a_generator_is_refused(self):
+        async def iterate_in_threadpool(iterator):  # as in Starlette
+            yield next(iterator)
 
-    def test_a_future_of_a_pool_warns_unless_it_is_done(self):
-        future = Future()
-        with self.assertWarnsRegex(RuntimeWarning, "after the release") as caught:
-            self.assertIs(self.client.locked(self.name)(lambda: future)(), future)
-        self.assertEqual(caught.filename, __file__)
-        future.set_result(None)
-        with warnings.catch_warnings():
-            warnings.simplefilter("error", RuntimeWarning)
-            self.client.locked(self.name)(lambda: future)()
+        view = self.client.locked(self.name)(lambda response: response)
+        for respond in (lambda body: (body, 200), lambda body: SimpleNamespace(response=body),
+                        lambda body: SimpleNamespace(body_iterator=iterate_in_threadpool(body))):
+            self.assertRaisesRegex(TypeError, "after the release.*`with client.lock", view, respond(c for c in "ab"))
+            self.assertIs(view(finished := respond(["a", "b"])), finished)
+
+    def test_a_future_of_a_pool_is_refused_and_cancelled_unless_it_is_done(self):
+        pending, done, view = Future(), Future(), self.client.locked(self.name)(lambda future: future)
+        self.assertRaisesRegex(TypeError, "after the release", view, pending)
+        self.assertTrue(pending.cancelled())
+        done.set_result(None)
+        self.assertIs(view(done), done)
 
 
 class Values(Case):
@@ -348,7 +294,7 @@ class Values(Case):
         cases = [(call, "name", names)
                  for call in (acquire, client.election, client.describe, client.history, client.watch, client.observe)]
         cases += [(acquire, "wait", [-1, math.nan, "soon", 2 ** 32, 10 ** 400]), (acquire, "shared", ["false"]),
-                  (acquire, "permits", ["4", 1.5, None, -1, 2 ** 32 + 1]), (acquire, "on_lost", [1]),
+                  (acquire, "permits", ["4", 1.5, 0, -1, 2 ** 32 + 1]), (acquire, "on_lost", [1]),
                   (fencelock.Client, "endpoints", [3362, [], [None]]), (fencelock.Client, "ttl", [None, math.inf]),
                   (acquire, "fast", ["false"]), (acquire, "max_hold", [None, -1]), (acquire, "newest_only", ["false"]),
                   (fencelock.Client, "background_release", ["false"])]

@@ -75,8 +75,7 @@ class Identity(unittest.TestCase):
         watch = Watch(client, "job")
         for _ in range(2):
             lost = threading.Event()
-            held = client.lock("job", on_lost=lambda *_: lost.set())
-            held.acquire()
+            held = client.lock("job", on_lost=lambda *_: lost.set()).acquire()
             before = held.token
             watch.expect(token=before)
             self.eu.kill()

@@ -115,13 +115,15 @@ class SessionCases:
         self.lose_and_lock_again()
         self.assert_refused_until_the_rollback()
 
-    def test_a_claim_through_the_connection_warns_of_a_lost_hold(self):
+    def test_a_claim_through_the_connection_refuses_the_transaction_of_a_lost_hold(self):
         if self.driver == "sqlalchemy-session":
             claim = f"fencelock.claim(session.connection().exec_driver_sql, locks[{{!r}}], {self.database.name!r})"
             self.orm(claim.format("a"))
             self.lose_and_lock_again()
+            self.expect("fence IN_TRANSACTION", "orm", claim.format("again"))
+            self.orm("session.rollback()")
             self.orm(claim.format("again"))
-            self.assertIn("unfinished work from an earlier attempt", self.player.log())
+            self.orm("session.rollback()")
 
     def test_a_transaction_outlives_a_released_hold_only_for_other_resources(self):
         self.expect("ok", "claim", "a", "")

@@ -75,7 +75,7 @@ def work(name):
 IS_LOCKED = recipe("Is it locked?")
 OLD_IS_LOCKED = 'is_locked = r.lock("export/42").locked()'
 
-(ELECTION,) = texts.examples("Older form: an election", "python", "docs/reference/python.md")
+(ELECTION,) = texts.examples("A polled election", "python", "docs/reference/python.md")
 LEADER = ELECTION.replace("scheduler/leader", PREFIX + "scheduler/leader")
 (LEAD_PROGRAM,) = texts.examples("Python", "python", "docs/guide/leaders.md")
 LEAD_WORK = re.search(r"(?ms)^def work.*?\n\n", LEAD_PROGRAM)[0]

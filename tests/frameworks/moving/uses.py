@@ -90,7 +90,7 @@ class Jobs(System):
 
     def lose_the_grant(self, code):
         """The connection breaks after the grant, so no cancellation arrives. It returns when the acquire has failed."""
-        producer, acquire = self.replica(code), fencelock.Lock.acquire
+        producer, acquire = self.replica(code), fencelock.LockRequest.acquire
         producer.client.lock("connected", lease=600).acquire().release()
 
         def unanswered(lock):
@@ -101,7 +101,8 @@ class Jobs(System):
                 producer.proxy.holds_answers = False
                 producer.reconnect()
 
-        with mock.patch.object(fencelock.Lock, "acquire", unanswered), concurrent.futures.ThreadPoolExecutor() as pool:
+        with mock.patch.object(fencelock.LockRequest, "acquire", unanswered), \
+                concurrent.futures.ThreadPoolExecutor() as pool:
             submitted = pool.submit(producer.submit)
             wait_for(self.held, "the grant")
             producer.cut_off()

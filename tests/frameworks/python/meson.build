@@ -5,7 +5,7 @@ on_each_python = {
     'fenced': [python.full_path(), python_play, 'fenced', 'python', 'python', python_player],
     'claim': [python.full_path(), python_play, 'claim', 'python', 'python', python_player],
     'hosts': ['python', '-m', 'unittest', '-v', 'test_page', 'hosts.Hosts.test_fastapi', 'hosts.Hosts.test_celery',
-        'hosts.Hosts.test_a_decorated_view_that_streams_from_a_generator_warns'],
+        'hosts.Hosts.test_a_decorated_view_that_streams_from_a_generator_is_refused'],
     'failover': [python.full_path(), files('failing_over.py')],
     'routers': ['python', files('../../fence/transactions/python/routers.py')],
     'pay_django': [python.full_path(), files('paying.py'), 'Django'],

@@ -15,17 +15,18 @@ class Python(cases.Cases):
     def command(cls):
         return ["python", HERE.parent / "python/routed.py", cls.__name__]
 
+    def test_control_a_read_from_the_replica_pays_twice_and_loses_a_debit(self):
+        """Unlike the other frameworks, these two show the read to the package, which refuses it."""
+        self.assertRegex(self.ask("pay", "INV-1", "routed"), f"FenceError: .*{self.remedy}")
+        self.assertEqual(self.shop.sql("SELECT * FROM payment"), [])
+
 
 class Django(Python, unittest.TestCase):
-    def test_control_a_read_from_the_replica_pays_twice_and_loses_a_debit(self):
-        super().test_control_a_read_from_the_replica_pays_twice_and_loses_a_debit()
-        self.assertEqual(self.worker.log().count("List the TransactionRouter"), 1)
+    remedy = "List the TransactionRouter"
 
 
 class Alchemy(Python, unittest.TestCase):
-    def test_control_a_read_from_the_replica_pays_twice_and_loses_a_debit(self):
-        super().test_control_a_read_from_the_replica_pays_twice_and_loses_a_debit()
-        self.assertRegex(self.worker.log(), "FenceWarning: .* read replica")
+    remedy = r"use Session\(primary\)"
 
     def test_a_session_that_sends_only_flushes_to_the_primary_fails_at_the_claim(self):
         self.assertRegex(self.ask("pay", "INV-1", "flushes"), "read-only transaction.*fencelock.claim")
@@ -47,8 +48,8 @@ class DjangoExample(unittest.TestCase):
     def test_it_sends_a_payout_once_and_reports_it(self):
         self.assertEqual(self.play("example"), (1, [("paid payouts: 1",)]))
 
-    def test_control_without_its_router_it_sends_the_payout_again(self):
-        self.assertEqual(self.play("routed")[0], 2)
+    def test_control_without_its_router_it_fails(self):
+        self.assertRaisesRegex(AssertionError, "FenceError: .*List the TransactionRouter", self.play, "routed")
 
 
 if __name__ == "__main__":

@@ -12,11 +12,10 @@ import django.db
 import psycopg
 import sqlalchemy.ext.asyncio
 import sqlalchemy.orm
-from rig import wait_for
 from drivers import finish
 
 import fencelock
-from fencelock import FenceError, FenceWarning, LockLost, fenced, postgresql
+from fencelock import FenceError, FenceWarning, LockLost, fenced
 
 HABITS = []
 expect = unittest.TestCase()
@@ -42,15 +41,22 @@ def warns(text):
     expect.assertRegex(str([warning.message for warning in caught if warning.category is FenceWarning]), text)
 
 
+@contextlib.contextmanager
+def refused(reason, text):
+    with expect.assertRaisesRegex(FenceError, text) as caught:
+        yield caught
+    expect.assertEqual(caught.exception.reason, reason)
+
+
 def stale_grant(database):
     with fenced(database, types.SimpleNamespace(name="old", token=2)):
         return types.SimpleNamespace(name="old", token=1)
 
 
 @habit(".*")
-def a_call_without_with_warns(_, database, lock):
+def a_call_with_a_plain_token_and_without_with_warns(_, database, lock):
     with warns("without `with`"):
-        fenced(database, lock)
+        fenced(database, types.SimpleNamespace(name=lock.name, token=lock.token))
 
 
 @habit(".*async")
@@ -123,17 +129,6 @@ async def a_cancel_during_a_statement_leaves_no_transaction_open(_, database, lo
     await other.close()
 
 
-@habit("sqlite3")
-def an_election_fences_only_while_it_leads(_, database, _lock):
-    with fencelock.Client(ttl=600, timeout=60) as client, client.election("scheduler") as election:
-        wait_for(election.is_leader, "the leadership")
-        with fenced(database, election):
-            claimed = dict(database.execute("SELECT resource, token FROM fencelock_fence"))
-            expect.assertEqual(claimed["scheduler"], election.token)
-    with expect.assertRaises(LockLost), fenced(database, election):
-        pass
-
-
 @habit("(psycopg2|pymysql|sqlite3)-autocommit")
 def writes_after_a_commit_are_undone_and_autocommit_returns(driver, database, lock):
     with expect.assertRaisesRegex(Exception, "commit"), fenced(database, lock):
@@ -147,29 +142,14 @@ def writes_after_a_commit_are_undone_and_autocommit_returns(driver, database, lo
 
 
 @habit("psycopg2?-autocommit|django")
-def outside_a_transaction_a_claim_warns_and_a_check_fails(driver, database, lock):
+def a_claim_by_cursor_needs_a_transaction(driver, database, lock):
     if getattr(database, "vendor", "postgresql") != "postgresql":
         return
-    with warns("outside a transaction"):
-        postgresql.claim(database.cursor(), lock)
-    with expect.assertRaisesRegex(FenceError, "outside a transaction"):
-        postgresql.check(database.cursor(), lock)
+    with refused("NO_TRANSACTION", "outside a transaction"):
+        fencelock.claim(database.cursor().execute, lock, "postgresql")
     driver.execute(database, "BEGIN")
-    postgresql.claim(database.cursor(), lock)
-    postgresql.check(database.cursor(), lock)
+    fencelock.claim(database.cursor().execute, lock, "postgresql")
     driver.execute(database, "COMMIT")
-    with expect.assertRaises(LockLost):
-        postgresql.claim(database.cursor(), stale_grant(database))
-
-
-@habit("psycopg-autocommit")
-def a_claim_that_refuses_other_holders_warns(_, database, lock):
-    with fencelock.Client(ttl=600, timeout=60) as client:
-        for mode, options in ("shared", {"shared": True}), ("counted", {"permits": 2}):
-            with client.lock(f"{lock.name}/{mode}", **options) as held, database.transaction():
-                with warns(f"still hold this {mode} lock"):
-                    postgresql.claim(database.cursor(), held)
-                postgresql.check(database.cursor(), held)
 
 
 @habit("psycopg-async")
@@ -198,14 +178,14 @@ def a_block_with_a_claim_by_cursor_is_not_done(_, database, lock):
         with fenced(database, held):
             pass
         with database.transaction(force_rollback=True):
-            postgresql.claim(database.cursor(), held)
-        client.close()
+            fencelock.claim(database.cursor().execute, held, "postgresql")
+        client.force_release(held.name, held.token, "a test")
 
 
 @habit("psycopg-async")
 def claim_refuses_an_async_cursor(_, database, lock):
-    with expect.assertRaisesRegex(TypeError, "async with"):
-        postgresql.claim(database.cursor(), lock)
+    with expect.assertRaisesRegex(TypeError, "aio.claim"):
+        fencelock.claim(database.cursor().execute, lock, "postgresql")
 
 
 @habit("(psycopg2?|pymysql)(-autocommit)?")
@@ -223,13 +203,14 @@ def a_pipeline_does_not_delay_the_refusal(_, database, _lock):
 
 
 @habit("psycopg-autocommit")
-def claim_and_check_await_their_answer_in_a_pipeline(_, database, lock):
+def a_claim_awaits_its_answer_in_a_pipeline(_, database, lock):
     stale = stale_grant(database)
     with database.pipeline():
         with database.transaction():
-            postgresql.claim(database.cursor(), lock)
-        expect.assertRaisesRegex(FenceError, "outside a transaction", postgresql.check, database.cursor(), lock)
-        expect.assertRaises(LockLost, postgresql.claim, database.cursor(), stale)
+            fencelock.claim(database, lock)
+        with expect.assertRaises(LockLost), database.transaction():
+            fencelock.claim(database, stale)
+            expect.fail("the work runs")
 
 
 @habit("psycopg-autocommit")
@@ -289,14 +270,15 @@ def a_caught_error_of_a_model_is_reported(driver, database, lock):
 
 
 @habit("django")
-def a_write_to_another_database_warns(driver, database, lock):
+def a_write_to_another_database_is_refused_until_the_commit(driver, database, lock):
     driver.execute(django.db.connections["other"], "CREATE TABLE IF NOT EXISTS invoice (id, paid)")
     others = driver.Invoice.objects.using("other")
     with fenced(database, lock):
         others.count()
         driver.Invoice.objects.update(paid=True)
-        with warns("'other'"):
+        with refused("OTHER_DATABASE", "'other'.*on_commit"):
             others.update(paid=True)
+        django.db.transaction.on_commit(lambda: others.update(paid=True))
     others.update(paid=True)
 
 
@@ -362,7 +344,7 @@ def an_attached_object_keeps_the_changes_of_related_ones(_driver, _, lock):
 
 
 @habit("sqlalchemy-session")
-def a_write_warns_if_the_claim_has_replaced_an_outdated_version(_driver, _database, lock):
+def a_write_fails_if_the_claim_has_replaced_an_outdated_version(_driver, _database, lock):
     class Bill(sqlalchemy.orm.declarative_base()):
         __tablename__ = "bill"
         id = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True)
@@ -379,7 +361,7 @@ def a_write_warns_if_the_claim_has_replaced_an_outdated_version(_driver, _databa
         yield
         session.commit()
 
-    def pay(protected, rivals=1, expires=False, checks=False):
+    def pay(protected, rivals=1, expires=False, checks=False, swallows=(), retries=False):
         with sqlalchemy.orm.Session(engine, expire_on_commit=False) as session:
             session.add(bill := Bill(paid=0))
             session.commit()
@@ -387,16 +369,28 @@ def a_write_warns_if_the_claim_has_replaced_an_outdated_version(_driver, _databa
             session.commit()
             if expires:
                 session.expire_all()
-            with protected(session, lock):
-                if not (checks and bill.paid):
-                    bill.paid = 1
-                    session.flush()
-                    bill.paid = 2
+
+            def attempt():
+                with protected(session, lock):
+                    if not (checks and bill.paid):
+                        bill.paid = 1
+                        with contextlib.suppress(*swallows):
+                            session.flush()
+                        bill.paid = 2
+
+            if retries:
+                expect.assertRaises(FenceError, attempt)
+                session.rollback()
+            attempt()
 
     expect.assertRaises(sqlalchemy.orm.exc.StaleDataError, pay, lambda session, _: session.begin())
     for protected in fenced, claimed:
-        with warns("Bill .* version_id_col"):
+        with refused("OUTDATED_READ", r"Bill .* version_id_col.*expire_all\(\)") as caught:
             pay(protected)
+        expect.assertTrue(fencelock.is_retryable(caught.exception))
+        with refused("OUTDATED_READ", "Bill"):
+            pay(protected, swallows=[FenceError])
+        pay(protected, retries=True)
         pay(protected, rivals=0)
         pay(protected, checks=True)
         pay(protected, expires=True)
@@ -414,11 +408,11 @@ def a_blocking_claim_refuses_an_async_session(_, session, lock):
 
 
 @habit("sqlalchemy-session")
-def another_bind_warns(driver, _, lock):
+def another_bind_is_refused(driver, _, lock):
     other = sqlalchemy.create_engine("sqlite://")
     driver.Invoice.metadata.create_all(other)
     session = sqlalchemy.orm.Session(driver.engine, binds={driver.Invoice: other})
-    with warns("also uses"), fenced(session, lock):
+    with refused("OTHER_DATABASE", "also uses"), fenced(session, lock):
         session.add(driver.Invoice(id="new"))
     session.get(driver.Invoice, "other")
     with expect.assertRaisesRegex(FenceError, "already open"), fenced(session, lock):
@@ -427,16 +421,19 @@ def another_bind_warns(driver, _, lock):
 
 
 @habit("sqlalchemy-session")
-def a_claim_warns_of_another_bind_and_needs_a_default_one(driver, _, lock):
+def a_claim_refuses_another_bind_and_needs_a_default_one(driver, _, lock):
     other = sqlalchemy.create_engine("sqlite://")
     driver.Invoice.metadata.create_all(other)
     with sqlalchemy.orm.Session(driver.engine, binds={driver.Invoice: other}) as session:
         fencelock.claim(session, lock)
-        with warns("also uses"):
-            session.get(driver.Invoice, "after")
+        for _ in range(2):  # the session keeps the other connection after the first refusal
+            with refused("OTHER_DATABASE", "a separate session"):
+                session.get(driver.Invoice, "after")
+        with sqlalchemy.orm.Session(other) as separate:
+            expect.assertIsNone(separate.get(driver.Invoice, "after"))
     with sqlalchemy.orm.Session(driver.engine, binds={driver.Invoice: other}) as session:
         session.get(driver.Invoice, "before")
-        with warns("also uses"):
+        with refused("OTHER_DATABASE", "also uses"):
             fencelock.claim(session, lock)
     with sqlalchemy.orm.Session(binds={driver.Invoice: other}) as session:
         expect.assertRaisesRegex(sqlalchemy.exc.UnboundExecutionError, "bind=", fencelock.claim, session, lock)
@@ -467,15 +464,30 @@ async def an_async_scoped_session_is_fenced(_, session, lock):
 
 
 @habit("sqlalchemy-session")
-def work_in_another_session_warns(driver, _, lock):
-    make_session = sqlalchemy.orm.sessionmaker(driver.engine)
+def work_that_uses_the_pool_instead_of_its_connection_is_refused(driver, _, lock):
+    def read_through_the_pool():
+        with make_session() as other:
+            other.execute(select)
+
+    make_session, select = sqlalchemy.orm.sessionmaker(driver.engine), sqlalchemy.text("SELECT 1")
     for source in driver.engine, make_session:
-        with warns("did not use"), fenced(source, lock):
-            make_session().close()
-    with warnings.catch_warnings():
-        warnings.simplefilter("error", FenceWarning)
-        with fenced(make_session, lock) as session:
-            session.add(driver.Invoice(id="new"))
+        with refused("OTHER_CONNECTION", "did not use"), fenced(source, lock):
+            read_through_the_pool()
+        with fenced(source, lock):
+            pass  # an empty batch
+        with fenced(source, lock) as given:
+            read_through_the_pool()
+            given.execute(select)
+    with fenced(make_session, lock) as session:
+        read_through_the_pool()
+        session.add(driver.Invoice(id="new"))
+
+
+@habit("sqlalchemy-async")
+async def a_task_that_uses_the_pool_instead_of_its_connection_is_refused(driver, _, lock):
+    with refused("OTHER_CONNECTION", "did not use"):
+        async with fenced(driver.engine, lock), driver.engine.connect() as other:
+            await other.exec_driver_sql("SELECT 1")
 
 
 @habit("sqlalchemy-engine")

@@ -1,18 +1,14 @@
-"""Django's database routers: the warning about reads from a replica, and the router of the page and of the example.
+"""Django's database routers: the refusal of reads from a replica, and the router of the page and of the example.
 
 tests/frameworks/read_replica plays the recipes with a real standby."""
 import asyncio
+import contextlib
 import contextvars
-import importlib
 import itertools
-import logging
 import pathlib
 import tempfile
-import time
 import unittest
-import warnings
 from types import SimpleNamespace as Router
-from unittest import mock
 
 import django
 import fencelock
@@ -21,7 +17,6 @@ from django.conf import settings
 from django.db import connection, connections, models, transaction
 from django.test import override_settings
 from fence.stores import texts
-from fencelock import _django_routers
 from rig import ROOT
 
 DIRECTORY = tempfile.TemporaryDirectory()
@@ -79,144 +74,147 @@ def fail():
     raise KeyError("instance")
 
 
-def claim(alias="default"):
+@contextlib.contextmanager
+def claimed(alias="default"):
     with transaction.atomic(using=alias):
         fencelock.claim(connections[alias], Grant)
+        yield
+
+
+@contextlib.contextmanager
+def claimed_by_cursor():
+    with transaction.atomic(), connection.cursor() as cursor:
+        fencelock.claim(cursor.execute, Grant, "sqlite")
+        yield
+
+
+def fenced(alias="default"):
+    return fencelock.fenced(connections[alias], Grant)
+
+
+def home():
+    return Account.objects.get().home
 
 
 class Case(unittest.TestCase):
-    def setUp(self):
-        importlib.reload(_django_routers)  # as in a new process
-        _django_routers._SECONDS_MAX = 600  # a busy machine must not change the result
-        self.enterContext(warnings.catch_warnings())
-        warnings.simplefilter("error")
-        self.logged = []
-        handler = logging.Handler()
-        handler.emit = lambda record: self.logged.append(record.getMessage())
-        self.enterContext(mock.patch.object(logging.getLogger("fencelock"), "handlers", [handler]))
-
     def use(self, *routers):
         self.enterContext(override_settings(DATABASE_ROUTERS=routers))
 
-    def assert_one_warning(self, pattern="'default'.* from 'replica'"):
-        self.assertEqual(len(self.logged), 1)
-        self.assertRegex(self.logged[0], pattern)
+    def assert_refused(self, read=home, pattern="'default'.* from 'replica'.*TransactionRouter.*using"):
+        with self.assertRaisesRegex(fencelock.FenceError, pattern) as caught:
+            read()
+        self.assertEqual((caught.exception.reason, fencelock.is_retryable(caught.exception)), ("OTHER_DATABASE", False))
 
 
-class LoggedWarning(Case):
-    def test_only_the_first_claim_warns_and_names_the_model_and_both_databases(self):
+class Reads(Case):
+    def test_each_claim_refuses_the_replica_until_its_transaction_ends(self):
         self.use(routing("replica", app="shop"))
-        for _ in range(4):
-            claim()
-            self.assert_one_warning("'default'.* shop.Account from 'replica'")
+        for claim in [claimed, claimed_by_cursor, fenced] * 3:
+            with claim():
+                self.assert_refused(pattern="'default'.* shop.Account from 'replica'")
+            self.assertEqual((home(), connections["replica"].execute_wrappers), ("replica", []))
 
-    def test_fenced_warns(self):
+    def test_each_kind_of_read_is_refused(self):
+        invoice, accounts = Invoice.objects.get(), Account.objects
         self.use(routing("replica"))
-        with fencelock.fenced(connection, Grant):
-            self.assert_one_warning()
+        with claimed():
+            for read in (accounts.count, accounts.exists, lambda: list(accounts.values_list("home")),
+                         lambda: accounts.aggregate(models.Max("id")), lambda: next(accounts.iterator()),
+                         lambda: list(accounts.raw("SELECT * FROM shop_account")), lambda: invoice.account,
+                         invoice.refresh_from_db):
+                self.assert_refused(read)
 
-    def test_a_claim_through_a_cursor_warns(self):
+    def test_a_query_that_names_its_database_or_locks_its_rows_is_accepted(self):
         self.use(routing("replica"))
-        with transaction.atomic(), connection.cursor() as cursor:
-            fencelock.claim(cursor.execute, Grant, "sqlite")
-        self.assert_one_warning()
+        with claimed():
+            found = [Account.objects.using(alias).get().home for alias in connections]
+            self.assertEqual(found + [Account.objects.select_for_update().get().home], [*connections, "default"])
 
-    def test_the_advice_silences_it_and_leaves_the_routers_alone(self):
-        read = mock.Mock(return_value="replica")
-        self.use(routing(read, app="shop"), routing(read, "other"))
-        claim()
-        self.addCleanup(logging.getLogger("fencelock.routers").setLevel, logging.NOTSET)
-        exec(self.logged[0].split("silence this warning with ")[1])
-        read.reset_mock()
-        claim("other")
-        self.assert_one_warning()
-        read.assert_not_called()
+    def test_a_claim_lasts_as_long_as_its_savepoint(self):
+        self.use(routing("replica"))
+        with transaction.atomic():
+            with contextlib.suppress(KeyError), claimed():
+                fail()
+            self.assertEqual(home(), "replica")
+            with fenced(), contextlib.suppress(KeyError), transaction.atomic():
+                fail()
+            self.assert_refused()
 
-    def test_only_the_database_with_the_replica_warns(self):
+    def test_the_application_keeps_its_own_wrappers(self):
+        self.use(routing("replica"))
+        with transaction.atomic():
+            with connections["replica"].execute_wrapper(lambda *_: self.fail("the wrapper was not removed")):
+                fencelock.claim(connection, Grant)
+            self.assertEqual(Account.objects.using("replica").get().home, "replica")
+            self.assert_refused()
+
+    def test_only_the_database_with_the_replica_refuses(self):
         self.use(routing("replica", "other", app="shop"))
-        claim()
-        claim("other")
-        self.assert_one_warning("'other'.* from 'replica'")
+        with claimed():
+            self.assertEqual(home(), "replica")
+        with claimed("other"):
+            self.assert_refused(pattern="'other'.* from 'replica'")
 
-    def test_a_router_without_db_for_write_warns(self):
+    def test_a_router_without_db_for_write_is_refused(self):
         self.use(Router(db_for_read=lambda model: "replica"))
-        claim()
-        self.assert_one_warning()
+        with claimed():
+            self.assert_refused()
 
-    def test_a_router_that_seldom_chooses_the_replica_warns(self):
+    def test_a_router_that_seldom_chooses_the_replica_fails_exactly_that_read(self):
         self.use(routing(itertools.cycle(["default"] * 19 + ["replica"]).__next__))
-        claim()
-        self.assert_one_warning()
+        with claimed():
+            self.assertEqual({home() for _ in range(19)}, {"default"})
+            self.assert_refused()
 
-    def test_an_unrelated_database_causes_no_warning(self):
-        self.use(routing("other", "other", app="warehouse"))
-        claim()
-        claim("other")
-        self.assertEqual(self.logged, [])
+    def test_an_unrelated_database_is_accepted(self):
+        self.use(routing("other", "other", app="shop"))
+        with claimed():
+            self.assertEqual(home(), "other")
 
-    def test_an_unrelated_database_that_is_only_read_causes_no_warning(self):
-        self.use(routing("other", None), Router(allow_migrate=lambda alias, app, **_: app != "shop"))
-        claim()
-        self.assertEqual(self.logged, [])
+    def test_an_unrelated_database_that_is_only_read_is_accepted(self):
+        no_table = Router(allow_migrate=lambda alias, app, **_: app != "shop")
+        for routers in [routing("other", None), no_table], [routing("other", fail)]:
+            self.use(*routers)
+            with claimed():
+                self.assertEqual(home(), "other")
 
-    def test_a_router_that_pins_at_a_write_warns_and_its_context_stays_unpinned(self):
+    def test_a_router_that_pins_at_a_write_is_refused_until_it_has_pinned(self):
         source = contextvars.ContextVar("source", default="replica")
+        self.use(routing(source.get, lambda: source.set("default") and "default"))
+        with claimed():
+            self.assert_refused()
+            self.assertEqual(source.get(), "replica")
+            Account.objects.update(home="default")
+            self.assertEqual(home(), "default")
 
-        def pinning(alias):
-            return lambda: source.set("default") and alias
+    def test_a_router_gets_the_hints_of_the_query(self):
+        invoice = Invoice.objects.get()
+        self.use(Router(db_for_read=lambda model, instance: "replica", db_for_write=lambda model, instance: "default"))
+        with claimed():
+            self.assert_refused(lambda: invoice.account)
 
-        self.use(routing("other", pinning("other"), app="warehouse"), routing(source.get, pinning("default")))
-        claim()
-        self.assert_one_warning()
-        self.assertEqual(source.get(), "replica")
+    def test_a_claim_asks_no_router(self):
+        self.use(routing(self.fail, self.fail))
+        with claimed():
+            self.assertEqual(Account.objects.using("default").get().home, "default")
 
-    def test_a_later_claim_warns_if_the_first_one_was_pinned(self):
-        read = mock.Mock(return_value="default")
-        self.use(routing(read))
-        claim()
-        read.return_value = "replica"
-        claim()
-        self.assert_one_warning()
 
-    def test_most_claims_ask_no_router(self):
-        read = mock.Mock(return_value="default")
-        self.use(routing(read))
-        for _ in range(8):
-            claim()
-        read.reset_mock()
-        for _ in range(7):
-            claim()
-        read.assert_not_called()
+class Writes(Case):
+    def write(self):
+        return Account.objects.update(home="other")
 
-    def test_a_router_that_needs_hints_hides_no_other_model(self):
-        self.use(routing(fail, app="warehouse"), routing("replica"))
-        claim()
-        self.assert_one_warning()
-
-    def test_a_router_that_forbids_writes_hides_no_other_model(self):
-        self.use(routing("other", fail, app="warehouse"), routing("replica"))
-        claim()
-        self.assert_one_warning()
-
-    def test_a_router_that_cannot_be_imported_fails_no_claim(self):
-        self.use()
-        with mock.patch("django.db.router", django.db.ConnectionRouter(["missing.Router"])):
-            claim()
-        self.assertEqual(self.logged, [])
-
-    def test_a_router_runs_no_statement_in_the_transaction_and_does_not_roll_it_back(self):
-        accounts = Account.objects.using("default")
-        self.use(routing(lambda: accounts.update(home="changed") and "default"))
-        with fencelock.fenced(connection, Grant):
-            self.assertEqual(accounts.get().home, "default")
-
-    def test_a_slow_router_is_not_asked_again(self):
-        _django_routers._SECONDS_MAX = 0.01
-        read = mock.Mock(side_effect=lambda: time.sleep(0.02) or "replica")
-        self.use(routing(read))
-        claim()
-        self.assert_one_warning()
-        read.assert_called_once()
+    def test_fenced_refuses_a_write_to_a_second_database_and_accepts_each_remedy(self):
+        self.use(routing("other", "other"))
+        written = []
+        with transaction.atomic():  # as with ATOMIC_REQUESTS
+            with fenced():
+                self.assert_refused(self.write, r"fenced\(connections\['other'\], lock\).*on_commit")
+                for claim in fenced, claimed:
+                    with claim("other"):
+                        written.append(self.write())
+                transaction.on_commit(lambda: written.append(self.write()))
+            written.append(self.write())
+        self.assertEqual(written, [1] * 4)
 
 
 class RouterOfThePage(Case):
@@ -226,17 +224,17 @@ class RouterOfThePage(Case):
         exec(self.code, names := {})
         super().use(names["TransactionRouter"](), *routers)
 
-    def test_only_reads_inside_a_transaction_leave_the_replica_and_nothing_warns(self):
+    def test_only_reads_inside_a_transaction_leave_the_replica(self):
         self.use(routing("replica"))
         with fencelock.fenced(connection, Grant):
             self.assertEqual(Invoice.objects.get().home, "default")
-        self.assertEqual((Invoice.objects.get().home, self.logged), ("replica", []))
+        self.assertEqual(Invoice.objects.get().home, "replica")
 
-    def test_if_it_is_listed_last_the_claim_warns(self):
+    def test_if_it_is_listed_last_the_read_is_refused(self):
         self.use(routing("replica"))
         Case.use(self, *reversed(settings.DATABASE_ROUTERS))
-        claim()
-        self.assert_one_warning()
+        with claimed():
+            self.assert_refused()
 
     def test_an_object_from_the_replica_loads_its_relations_from_the_primary(self):
         self.use(routing("replica"))
@@ -269,7 +267,6 @@ class RouterOfThePage(Case):
             self.assertEqual(Invoice.objects.get().home, "replica")
             with fencelock.fenced(connections["other"], Grant):
                 self.assertEqual(Invoice.objects.get().home, "other")
-        self.assertEqual(self.logged, [])
 
     def test_it_passes_the_hints_that_choose_a_shard(self):
         invoice = Invoice.objects.using("other").get()
@@ -280,8 +277,8 @@ class RouterOfThePage(Case):
     def test_a_test_mirror_has_its_own_transaction_and_gets_no_reads(self):
         self.use(routing("replica"))
         with transaction.atomic("replica"), transaction.atomic():  # as TestCase does for each of its databases
-            claim()
-            self.assertEqual((Invoice.objects.get().home, self.logged), ("default", []))
+            fencelock.claim(connection, Grant)
+            self.assertEqual(Invoice.objects.get().home, "default")
 
     def test_a_read_outside_a_transaction_pins_nothing(self):
         self.use(routing("replica", fail))
@@ -295,7 +292,7 @@ class RouterOfThePage(Case):
             return home
 
         self.use(routing("replica"))
-        self.assertEqual((asyncio.run(sync_to_async(read)()), self.logged), ("default", []))
+        self.assertEqual(asyncio.run(sync_to_async(read)()), "default")
 
 
 class RouterOfTheExample(RouterOfThePage):

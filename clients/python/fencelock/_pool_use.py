@@ -1,0 +1,57 @@
+"""Refuses a fenced block that takes another connection from its SQLAlchemy engine, and ignores the fenced one."""
+from __future__ import annotations
+
+from contextlib import contextmanager
+from dataclasses import dataclass
+from importlib import import_module
+from typing import Any, Iterator, Tuple
+
+from ._context import WorkVariable
+from ._errors import FenceError
+
+
+@dataclass(eq=False)
+class _Block:
+    pool: object
+    has_used_connection: bool = False
+    has_used_pool: bool = False
+
+
+_blocks: WorkVariable[Tuple[_Block, ...]] = WorkVariable("fencelock.pool_use", default=())
+
+
+@contextmanager
+def expecting_use(connection: Any) -> Iterator[None]:
+    """Raises FenceError if the block runs statements through the pool of `connection`, but none on `connection`.
+
+    Use it for a connection that the work can get only from `with fenced(...) as`. A block that runs no statement at all
+    is correct, for example if its batch is empty.
+    """
+    def note_use(*_: Any) -> None:
+        block.has_used_connection = True
+
+    event, engine = import_module("sqlalchemy.event"), connection.engine
+    block, outer = _Block(engine.pool), _blocks.get()
+    while hasattr(engine, "_proxied"):  # The engine came from execution_options().
+        engine = engine._proxied
+    # The listener stays, because SQLAlchemy cannot remove it while other threads run statements.
+    if not event.contains(engine, "before_cursor_execute", _note_statement):
+        event.listen(engine, "before_cursor_execute", _note_statement)
+    try:
+        event.listen(connection, "before_cursor_execute", note_use)
+    except import_module("sqlalchemy.exc").InvalidRequestError:
+        note_use()  # SQLAlchemy 1.4 refuses this listener if the engine came from execution_options().
+    _blocks.set((*outer, block))
+    try:
+        yield
+    finally:
+        _blocks.set(outer)
+    if block.has_used_pool and not block.has_used_connection:
+        raise FenceError("your code did not use the fenced connection, but another one, whose statements are not "
+                         "protected: use the connection or session from `with fenced(...) as`",
+                         reason="OTHER_CONNECTION")
+
+
+def _note_statement(connection: Any, *_: Any) -> None:
+    for block in _blocks.get():
+        block.has_used_pool |= connection.engine.pool is block.pool

@@ -1,0 +1,28 @@
+"""Reports a fence that the program has created, but has never run."""
+from __future__ import annotations
+
+import warnings
+from typing import Sequence, Union
+
+from ._fence import FenceWarning, Grant, holds_of
+
+
+class Unused:
+    """Belongs to a call that protects nothing until it is entered or awaited.
+
+    Python notices the mistake only when it drops the call's result, and a destructor cannot raise an error. So the lock
+    raises FenceError when its work ends. A plain token has no such end, and gets a warning.
+    """
+
+    def __init__(self, lock: Union[Grant, Sequence[Grant]], mistake: str):
+        self._holds, self._mistake = holds_of(lock), mistake
+
+    def dismiss(self) -> None:
+        self._mistake = ""
+
+    def __del__(self) -> None:
+        if self._mistake:
+            for hold in self._holds:
+                hold.unused_fence = self._mistake
+            if not self._holds:
+                warnings.warn(self._mistake, FenceWarning, stacklevel=2)
