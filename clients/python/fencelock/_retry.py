@@ -3,11 +3,12 @@ from __future__ import annotations
 
 import re
 import traceback
+from typing import Any
 
-from ._errors import Error, LockLost, errors_in
-from ._fence import FenceError
+from ._errors import Error, FenceError, LockLost, errors_in
 from ._fence_stores import MYSQL, POSTGRESQL, unwrapped
 from ._fenced import kinds_of
+from ._records import aws_code
 
 # Prefixes of the SQLSTATEs of retryable errors.
 _SQLSTATES = (
@@ -53,12 +54,26 @@ _INTERFACE_ERRORS = {
     # asyncpg reports this just after it has read the server's last message.
     "asyncpg.InternalClientError": "another operation (2) is in progress",
 }
+_MONGODB_OUTAGES = {"pymongo.ConnectionFailure", "pymongo.WTimeoutError"}
+# MongoDB's labels for an error that ends when an election or another transaction does.
+_MONGODB_LABELS = "TransientTransactionError", "UnknownTransactionCommitResult", "RetryableWriteError"
+_MONGODB_CODES = (
+    6, 7, 89, 9001,  # a router cannot reach a server
+    91, 11600,  # the server is shutting down
+    133, 134, 189, 10107, 11602, 13435, 13436,  # the replica set has no primary, or is changing it
+)
+_AWS_OUTAGES = {"botocore.ConnectionError", "botocore.ConnectionClosedError", "botocore.ReadTimeoutError",
+                "botocore.ResponseStreamingError", "botocore.IncompleteReadError"}
+_AWS_STATUSES = 429, 500, 502, 503, 504
+# The temporary errors of S3 and DynamoDB that have the status 400.
+_AWS_CODES = ("RequestTimeout", "ThrottlingException", "ProvisionedThroughputExceededException", "RequestLimitExceeded",
+              "TransactionConflictException")
 
 
 def is_retryable(error: BaseException) -> bool:
     """Returns whether you can retry fenced work after this error, with a new lock and a new transaction. It is true
-    if the lock was lost, the claim timed out, the database aborted the transaction or is read-only, or a connection
-    failed.
+    if the lock was lost, the claim timed out, the database aborted the transaction or is read-only, a connection
+    failed, or MongoDB, S3 or DynamoDB is unavailable.
 
     The failed attempt may have committed, so retry only work that checks whether it is already done. Limit the
     number of attempts, and wait between them."""
@@ -68,10 +83,22 @@ def is_retryable(error: BaseException) -> bool:
 def _is_transient(error: BaseException) -> bool:
     for each in unwrapped(error):
         if isinstance(each, Error):
-            return isinstance(each, LockLost) or isinstance(each, FenceError) and each.reason == "BLOCKED"
-        if _has_ended_transaction(each) or _is_failed_connect_of_asyncpg(each):
+            return isinstance(each, LockLost) or (isinstance(each, FenceError)
+                                                  and each.reason in ("BLOCKED", "OUTDATED_READ"))
+        if _has_ended_transaction(each) or _is_failed_connect_of_asyncpg(each) or _is_outage_of_record_store(each):
             return True
     return False
+
+
+def _is_outage_of_record_store(error: Any) -> bool:
+    kinds = set(kinds_of(error))
+    if "pymongo.PyMongoError" in kinds:
+        return (bool(kinds & _MONGODB_OUTAGES) or getattr(error, "code", None) in _MONGODB_CODES
+                or any(map(error.has_error_label, _MONGODB_LABELS)))
+    if "botocore.ClientError" in kinds:
+        status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode")
+        return status in _AWS_STATUSES or aws_code(error) in _AWS_CODES
+    return bool(kinds & _AWS_OUTAGES) and "botocore.SSLError" not in kinds
 
 
 def _is_failed_connect_of_asyncpg(error: BaseException) -> bool:

@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from typing import Any, Dict, Union
 from urllib.parse import quote, urlencode
 
-from ._errors import InvalidArgument, Unavailable
-from ._fence import FenceError, Grant
+from ._errors import FenceError, InvalidArgument, Unavailable
+from ._fence import Grant
 from ._records import TOKEN, aws_code, completed, confirm_claim, require_highest, writer_claim
 
 __all__ = ["claim", "write", "delete", "read"]
@@ -30,17 +30,19 @@ _ATTEMPTS_MAX = 100
 # The properties of an object that we copy into each PUT, because S3 resets any that a PUT omits.
 _PROPERTIES = ("BucketKeyEnabled", "CacheControl", "ContentDisposition", "ContentEncoding", "ContentLanguage",
                "ContentType", "Expires", "Metadata", "SSEKMSKeyId", "ServerSideEncryption", "StorageClass")
+# The options of a PUT that our GET needs too.
+_OPTIONS_OF_GET = "ExpectedBucketOwner", "RequestPayer", "SSECustomerAlgorithm", "SSECustomerKey", "SSECustomerKeyMD5"
 _CONDITION = "FencelockCondition"
 _verified_clients: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
-def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = False) -> bytes:
+def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = False, **options: Any) -> bytes:
     """Records the lock's token in the object's first line, and returns the object's data, which is empty for a new
     object. Raises LockLost if the object already has a higher token.
 
     If an existing object has no token line yet, pass adopt=True to add one. Every program that reads the object must
-    then expect that line."""
-    target = _Object(client, bucket, key)
+    then expect that line. `options` are passed to boto3's put_object(), for example ServerSideEncryption."""
+    target = _Object(client, bucket, key, options)
     own = writer_claim(lock, str(target))
     for _ in range(_ATTEMPTS_MAX):
         version = target.get()
@@ -61,31 +63,28 @@ def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = Fals
 def write(client: Any, lock: Grant, bucket: str, key: str, data: Union[bytes, str], **options: Any) -> None:
     """Replaces the object's data, or raises LockLost if your token is stale. Metadata, tags and encryption are kept,
     but the ACL is not. `options` are passed to boto3's put_object()."""
-    if options.keys() & {"IfMatch", "IfNoneMatch"}:
-        raise InvalidArgument("do not pass IfMatch or IfNoneMatch, because the fence sets these conditions "
-                              "itself", field="options")
-    target = _Object(client, bucket, key)
+    target = _Object(client, bucket, key, options)
     own = writer_claim(lock, str(target))
     content = data.encode() if isinstance(data, str) else data
     for _ in range(_ATTEMPTS_MAX):
         version = target.get(Range="bytes=0-63")  # This range is long enough for the first line, which has the token.
         require_highest(own, version.token)
-        if target.put(own.token, content, version.condition(), {**target.properties(version), **options}):
+        if target.put(own.token, content, version.condition(), target.properties(version)):
             return
     raise target.contended()
 
 
-def delete(client: Any, lock: Grant, bucket: str, key: str) -> None:
+def delete(client: Any, lock: Grant, bucket: str, key: str, **options: Any) -> None:
     """Removes the data and metadata of an object that you have claimed, or raises LockLost if your token is stale.
     The token is kept, so that former holders are still rejected."""
-    write(client, lock, bucket, key, b"", Metadata={})
+    write(client, lock, bucket, key, b"", **{"Metadata": {}, **options})
 
 
-def read(client: Any, bucket: str, key: str) -> bytes:
+def read(client: Any, bucket: str, key: str, **options: Any) -> bytes:
     """Returns the object's data, without the first line, in which the fence stores the token.
 
-    You do not need a lock. Errors from boto3's get_object() are passed on."""
-    return _Version.of(client.get_object(Bucket=bucket, Key=key)).data
+    You do not need a lock. `options` are passed to boto3's get_object(), and its errors are passed on."""
+    return _Version.of(client.get_object(Bucket=bucket, Key=key, **options)).data
 
 
 @dataclass(frozen=True)
@@ -106,8 +105,10 @@ class _Version:
 
 
 class _Object:
-    def __init__(self, client: Any, bucket: str, key: str):
-        self.client, self.address = client, {"Bucket": bucket, "Key": key}
+    def __init__(self, client: Any, bucket: str, key: str, options: Dict[str, Any]):
+        for name in options.keys() & {"IfMatch", "IfNoneMatch", "Body"}:
+            raise InvalidArgument(f"do not pass {name}, because the fence sets it itself", field="options")
+        self.client, self.address, self._options = client, {"Bucket": bucket, "Key": key}, options
         # Add the conditions of a PUT through event hooks, because older releases of boto3 have no parameters for them.
         for event, handler in ("before-parameter-build", _take_condition), ("before-call", _send_condition):
             client.meta.events.register(f"{event}.s3.PutObject", handler, unique_id=f"fencelock-{event}")
@@ -116,6 +117,7 @@ class _Object:
         return "s3://{Bucket}/{Key}".format(**self.address)
 
     def get(self, **options: str) -> _Version:
+        options.update({name: self._options[name] for name in _OPTIONS_OF_GET if name in self._options})
         try:
             return _Version.of(self.client.get_object(**self.address, **options))
         except Exception as error:
@@ -125,11 +127,14 @@ class _Object:
             raise
 
     def properties(self, version: _Version) -> Dict[str, Any]:
+        """Returns the options of a PUT: the caller's, and the object's properties that they do not replace."""
         kept = {name: version.response[name] for name in _PROPERTIES if name in version.response}
+        if not self._options.get("ServerSideEncryption", "aws:kms").startswith("aws:kms"):
+            kept = {name: value for name, value in kept.items() if name not in ("SSEKMSKeyId", "BucketKeyEnabled")}
         if version.response.get("TagCount"):
             tags = self.client.get_object_tagging(**self.address)["TagSet"]
             kept["Tagging"] = urlencode({tag["Key"]: tag["Value"] for tag in tags}, quote_via=quote)
-        return kept
+        return {**kept, **self._options}
 
     def put(self, token: int, data: bytes, condition: Dict[str, str], options: Dict[str, Any]) -> bool:
         """Writes the token and the data if `condition` holds. Returns False, and writes nothing, if it does not."""

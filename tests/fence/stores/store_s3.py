@@ -119,6 +119,22 @@ class Helper(S3Suite, HelperTests, unittest.TestCase):
                          ["a/b", "no-cache", "me"])
         self.assertEqual(self.s3.get_object_tagging(**address)["TagSet"], [{"Key": "team", "Value": "a b"}])
 
+    def test_every_put_of_a_claim_has_the_callers_options(self):
+        sent, s3 = [], aws("client", "s3", self.port)  # a client's first claim sends three PUTs
+        s3.meta.events.register("before-sign.s3.PutObject",
+                                lambda request, **_: sent.append(request.headers["Content-Type"]))
+        fencelock.s3.claim(s3, lock(1), self.bucket, "typed", ContentType="a/b")
+        fencelock.s3.delete(s3, lock(1), self.bucket, "typed", ContentType="c/d")
+        self.assertEqual(sent, ["a/b"] * 3 + ["c/d"])
+
+    def test_the_owner_that_the_caller_expects_is_checked_by_each_request(self):
+        sent, s3 = set(), aws("client", "s3", self.port)
+        s3.meta.events.register("before-sign.s3", lambda request, **_: sent.add(
+            (request.method, request.headers["x-amz-expected-bucket-owner"])))
+        fencelock.s3.claim(s3, lock(1), self.bucket, "owned", ExpectedBucketOwner="7")
+        fencelock.s3.read(s3, self.bucket, "owned", ExpectedBucketOwner="7")
+        self.assertEqual(sent, {("GET", "7"), ("PUT", "7")})
+
     def test_a_condition_of_the_caller_is_not_silently_replaced(self):
         self.assertRaisesRegex(ValueError, "IfMatch", fencelock.s3.write, self.s3, lock(1), "a", "b", "", IfMatch="c")
 
