@@ -334,6 +334,12 @@ class Python(StandAlone, unittest.TestCase):
     long_pause = {"stop.wait(1)": "stop.wait(600)"}
     without_pause = {"finally:": "except ():\n            pass\n        else:"}
 
+    def test_sigint_releases_the_lock_and_exits_without_a_traceback(self):
+        self.start()
+        self.program.send_signal(signal.SIGINT)
+        self.assertIn(self.cause_of_end(), ("released", "session closed"))
+        self.assertEqual((self.program.returncode, "Traceback" in self.program.log()), (0, False))
+
     def command(self, code):
         code = replaced(code, {"lock.token": "lock.token, stop"})
         return "/usr/bin/python3", self.write("main.py", PYTHON + code)
@@ -346,6 +352,11 @@ class FastAPI(Service, unittest.TestCase):
     without_check, without_flag = {"lock.is_valid() and ": ""}, {"shutdown.set()": "pass"}
     without_handler = {"except Exception": "except ()"}
     long_pause, without_pause = {"sleep(1)": "sleep(600)"}, {"if lock.is_valid()": "if False"}
+
+    def test_sigint_releases_the_lock(self):
+        self.start()
+        self.program.send_signal(signal.SIGINT)
+        self.assertIn(self.cause_of_end(), ("released", "session closed"))
 
     def command(self, code):
         self.write("main.py", ASYNCIO + code)
