@@ -555,6 +555,24 @@ static int list_directory(struct opening *o)
     return 0;
 }
 
+/* The width of the number in the name of a segment or a snapshot. */
+#define NAME_DIGITS 20
+
+static bool is_numbered(const char *name, const char *prefix)
+{
+    return strncmp(name, prefix, strlen(prefix)) == 0 &&
+           strspn(name + strlen(prefix), "0123456789") == NAME_DIGITS;
+}
+
+/* The directory may also have files of other programs. */
+static bool is_own_temporary_file(const char *name)
+{
+    if (is_numbered(name, FL_SEGMENT_PREFIX) || is_numbered(name, FL_SNAPSHOT_PREFIX))
+        return ends_with(name, ".tmp");
+    return strcmp(name, "identity.tmp") == 0 || strcmp(name, "vote.tmp") == 0 ||
+           strcmp(name, "spare.tmp") == 0;
+}
+
 /* Removes temporary files, and damaged snapshots that a newer one has replaced. */
 static int remove_leftovers(struct opening *o)
 {
@@ -562,10 +580,11 @@ static int remove_leftovers(struct opening *o)
 
     for (size_t i = 0; i < o->names.n; i++) {
         const char *name = o->names.names[i];
+        bool is_damaged =
+            is_numbered(name, FL_SNAPSHOT_PREFIX) && ends_with(name, FL_SNAPSHOT_DAMAGED);
         int r;
 
-        if (!ends_with(name, ".tmp") &&
-            !(ends_with(name, FL_SNAPSHOT_DAMAGED) && o->n_damaged == 0))
+        if (!is_own_temporary_file(name) && !(is_damaged && o->n_damaged == 0))
             continue;
         r = fl_store__unlink(files, name);
         if (r < 0)

@@ -256,6 +256,13 @@ static bool is_only_writer(const struct writing *w)
            own.st_ino == named.st_ino; /* else that run has just renamed it */
 }
 
+static int refuse_foreign_file(const char *path)
+{
+    return cli_error("%s exists, and is unreadable or not a backup: choose another name for the "
+                     "backup, or delete that file first",
+                     path);
+}
+
 static int write_and_rename(struct writing *w)
 {
     struct stat status;
@@ -265,6 +272,10 @@ static int write_and_rename(struct writing *w)
         w->error = S_ISDIR(status.st_mode) ? EISDIR : EEXIST; /* rename() would replace it */
         return report_write_error(w, w->path);
     }
+    if (!cli_backup_may_replace(w->path))
+        return refuse_foreign_file(w->path);
+    if (w->keep == 0 && !cli_backup_may_replace(w->temporary_path)) /* a series picks its names */
+        return refuse_foreign_file(w->temporary_path);
     w->file = open(w->temporary_path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     /* A series has its own lock. On SMB, this one would keep the check from reading the file. */
     if (w->file >= 0 && w->keep == 0 && !is_only_writer(w)) {
@@ -400,8 +411,9 @@ const struct cli_command cli_backup = {
             "       fencelock backup DIRECTORY --keep N [OPTIONS]\n"
             "\n"
             "Writes the current state of the cluster to FILE while the cluster keeps running.\n"
-            "FILE appears only when the backup is complete. If FILE is \"-\", the backup goes\n"
-            "to standard output, and exit code 0 tells you that it is complete.\n"
+            "FILE appears only when the backup is complete. It replaces an earlier backup,\n"
+            "but no other file. If FILE is \"-\", the backup goes to standard output, and exit\n"
+            "code 0 tells you that it is complete.\n"
             "\n"
             "To check a backup, run \"fencelockd --check-backup FILE\". To restore it, run\n"
             "\"fencelock restore\".\n"

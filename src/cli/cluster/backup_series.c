@@ -138,6 +138,20 @@ static ssize_t read_head(const char *path, uint8_t head[HEAD_SIZE])
     return n;
 }
 
+bool cli_backup_may_replace(const char *path)
+{
+    static const uint8_t zeros[HEAD_SIZE];
+    uint8_t head[HEAD_SIZE];
+    ssize_t n = read_head(path, head);
+    bool is_unfinished = fnmatch("*" CLI_BACKUP_UNFINISHED, path, 0) == 0;
+
+    if (n < 0)
+        return access(path, F_OK) != 0;
+    if (is_unfinished && memcmp(head, zeros, (size_t)n) == 0) /* as a power cut leaves it */
+        return true;
+    return memcmp(head, MAGIC, (size_t)n < strlen(MAGIC) ? (size_t)n : strlen(MAGIC)) == 0;
+}
+
 /* Returns whether the backup at `path` may belong to a different cluster than the header `ours`. An
  * unreadable file may, so it is protected. A file without a complete header is useless to any
  * cluster, so it is not. */

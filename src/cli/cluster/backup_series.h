@@ -25,6 +25,9 @@ enum cli_backup_verdict {
  * valid, the reason is printed to standard error. */
 enum cli_backup_verdict cli_backup_check(const char *path);
 
+/* Returns whether `path` is missing, is empty, or begins like a backup. */
+bool cli_backup_may_replace(const char *path);
+
 /* Locks the backup directory, waiting until no other backup is writing to it. Returns a file
  * descriptor, which the caller closes to unlock the directory, or a negative number if the
  * directory cannot be opened. */

@@ -13,6 +13,7 @@
 #include <openssl/sha.h>
 
 #include "base/alloc.h"
+#include "base/error.h"
 #include "base/file.h"
 #include "base/str.h"
 #include "cli/cli.h"
@@ -24,6 +25,8 @@
 
 /* Enough for an identity of 128 escaped bytes. */
 #define LINE_BYTES 512
+/* The largest credentials file that a node reads. */
+#define FILE_BYTES_MAX (32u * 1024 * 1024)
 
 static void put_hex(char *out, const unsigned char *bytes, size_t n)
 {
@@ -49,6 +52,31 @@ static void write_line(const char *identity, const char *secret, uint64_t days,
     if (days != 0)
         strftime(line + used, LINE_BYTES - used, " expires=%Y-%m-%dT%H:%M:%SZ",
                  gmtime_r(&end, &utc));
+}
+
+/* Whether the file has lines, but no hash. Another line would ruin a secret or a rules file. */
+static bool is_other_file(const char *path)
+{
+    struct fl_buf content = FL_BUF_INIT;
+    char why[FL_FILE_WHY_BYTES];
+    bool has_line = false, has_hash = false;
+    struct stat status;
+    struct fl_text text;
+
+    if (stat(path, &status) < 0 || !S_ISREG(status.st_mode))
+        return false;
+    if (fl_file_read(path, FILE_BYTES_MAX, &content, why) == FL_E_TOO_BIG) {
+        fl_buf_deinit(&content);
+        return true;
+    }
+    fl_text_init(&text, fl_buf_str(&content), NULL);
+    while (!has_hash && fl_text_next_line(&text)) {
+        has_line = true;
+        has_hash = strcasestr(text.at, "sha256:") != NULL;
+    }
+    has_line |= fl_text_finish(&text, why) < 0; /* such as binary data */
+    fl_buf_deinit(&content);
+    return has_line && !has_hash;
 }
 
 /* Appends a line, after the missing newline of the last one. Returns an errno, or 0. */
@@ -139,6 +167,10 @@ static int credential(struct cli_common *common, int argc, char **argv)
         return cli_usage_error(common, "IDENTITY must be 1 to 128 bytes of text");
     if (fl_has_credential(identity.data))
         return cli_usage_error(common, "IDENTITY must be a name such as payments, not a secret");
+    if (file != NULL && is_other_file(file))
+        return cli_error("%s is not a credentials file: give --add the file that the nodes' option "
+                         "\"credentials\" names, or a new file",
+                         file);
     descriptor = file != NULL ? open(file, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0644) : -1;
     if (file != NULL && (descriptor < 0 || !cli_sync_parent(file)))
         return cli_error("%s: %s", file, strerror(errno));

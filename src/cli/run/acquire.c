@@ -308,6 +308,17 @@ static int print_report(const struct keeper *k, const struct report *report, con
     return 0;
 }
 
+/* Checks that the open and locked file may be overwritten. Returns the exit code. */
+static int take_file(struct keeper *k)
+{
+    if (keeper_is_foreign(k->file))
+        return cli_error("the file %s is damaged, or has text that \"fencelock acquire\" did not "
+                         "write. --hold-session overwrites and deletes its file, so give it the "
+                         "path of a new file, not the file that the lock protects",
+                         k->path);
+    return cli_check_earlier_lease(k->common, &k->request, k->path, k->file, &k->has_held_lease);
+}
+
 /* Returns the exit code. */
 static int open_file(struct keeper *k)
 {
@@ -332,8 +343,7 @@ static int open_file(struct keeper *k)
             continue; /* its last user has just deleted it */
         cli_exit_if_superseded(k->common, &k->request, k->file);
         if (is_locked)
-            return cli_check_earlier_lease(k->common, &k->request, k->path, k->file,
-                                           &k->has_held_lease);
+            return take_file(k);
         if (fl_boot_ms() >= until_ms || !cli_displace_older_request(&k->request, k->file))
             return cli_error("the file %s already stores another lock: release that lock first",
                              k->path);
@@ -489,7 +499,7 @@ const struct cli_command cli_acquire = {
         "lock stays held until you run \"fencelock release FILE\". Any host or container\n"
         "that has FILE can release the lock, but a fast lock needs the original FILE, not\n"
         "a copy. Give each job its own FILE, so that one job cannot release another job's\n"
-        "lock.\n"
+        "lock. FILE must be new, empty, or left by an earlier \"fencelock acquire\".\n"
         "\n"
         "This command cannot stop your work if the lock is lost. To get that protection,\n"
         "run your whole script with \"fencelock run\". Alternatively, acquire the lock with\n"

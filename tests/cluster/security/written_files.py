@@ -8,7 +8,7 @@ import stat
 import tempfile
 import unittest
 
-from rig import BIN, Bed, Dev, call_http, free_address, run, wait_for
+from rig import BIN, Bed, Daemon, Dev, call_http, free_address, run, wait_for
 
 # The first pattern that matches counts. All other files and directories are for their owner alone.
 MODES = {"*.crt": 0o644, "*.crt.[0-9]": 0o644, "credentials": 0o644, "audit.log": 0o640,
@@ -77,6 +77,50 @@ class Case(unittest.TestCase):
         directory = tempfile.mkdtemp(dir=self.top)
         self.shell(script, directory)
         return directory
+
+
+class ForeignFiles(Case):
+    CONTENTS = (b"the only copy of the ledger\n", b"# notes\n", b"FENCELOCK_SESSION=1\nDEPLOY=yes\n", b"\x7fELF\0\1",
+                b"FENCELOCK_TOKEN=1\nFENCELOCK_SESSION=1\nFENCELOCK_NAME=a\nDEPLOY=yes\n", bytes(200000) + b"data")
+
+    def test_no_command_changes_a_file_that_it_did_not_write(self):
+        directory = self.directory_after("fencelock acquire busy --lease 1h --hold-session other")
+        for command, name in (("acquire free --hold-session mine", "mine"), ("acquire busy --hold-session mine", "mine"),
+                              ("acquire free --lease 1m --hold-session mine", "mine"), ("release mine", "mine"),
+                              ("backup mine", "mine"), ("backup new", "new.part"), ("credential a --add mine", "mine")):
+            for content in self.CONTENTS:
+                if (command, content) in (("credential a --add mine", self.CONTENTS[1]), ("backup new", self.CONTENTS[5]),
+                                          ("release mine", self.CONTENTS[4])):
+                    continue  # a comment, what a power cut leaves, and a record of a lock
+                with self.subTest(command, content=content[:40]):
+                    path = pathlib.Path(directory, name)
+                    path.write_bytes(content)
+                    done = self.shell(f"fencelock {command}", directory, code=None)
+                    self.assertNotEqual(done.returncode, 0)
+                    self.assertIn(name, done.stderr)
+                    self.assertEqual((path.read_bytes(), stat.S_IMODE(path.stat().st_mode)), (content, 0o666))
+                    path.unlink()
+
+    def test_empty_files_and_those_of_an_earlier_run_are_reused(self):
+        for script in ("f=$(mktemp -p .); fencelock acquire empty --hold-session $f; fencelock release $f",
+                       "fencelock acquire again --hold-session a; cp a b; fencelock release a\n"
+                       "fencelock acquire again --hold-session b; fencelock release b",
+                       "touch a; fencelock backup a; head -c 5 a > a.part; fencelock backup a",
+                       "head -c 4096 /dev/zero > a.part; fencelock backup a",
+                       "echo '# clients' > a; fencelock credential x --add a; fencelock credential y --add a"):
+            with self.subTest(script):
+                self.directory_after(script)
+
+    def test_a_node_deletes_only_its_own_temporary_files(self):
+        directory = pathlib.Path(tempfile.mkdtemp(dir=self.top))
+        for name in "report.tmp", "photo.damaged", "vote.tmp":
+            (directory / name).write_text("text")
+        peer = free_address()
+        with Daemon("--node-id=1", "--dir", directory, "--bootstrap", f"--peer=1={peer}", "--peer-listen", peer,
+                    "--listen=127.0.0.1:0", "--disk-reserve=4M") as daemon:
+            daemon.await_ready()
+        self.assertEqual({path.name for path in directory.iterdir() if path.read_bytes() == b"text"},
+                         {"report.tmp", "photo.damaged"})
 
 
 class Modes(Case):
