@@ -305,6 +305,8 @@ static void read_settings(struct cli_common *common)
     char why[FL_CONF_WHY_BYTES];
     int copies[CLI_SETTINGS_FILES_MAX]; /* open until the exit */
 
+    if (common->command->keeps_locks)
+        cli_copy_piped_config();
     if (cli_read_settings(common->endpoints, &warnings, why) < 0) {
         cli_error("%s", why);
         common->exit_code = CLI_EXIT_USAGE;

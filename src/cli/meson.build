@@ -9,6 +9,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'fence.c',
     'pool.c',
     'printing.c',
+    'private_file.c',
     'settings.c',
     'sync.c',
     'table.c',

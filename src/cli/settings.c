@@ -21,7 +21,7 @@
 /* Only against an endless pipe: the library has its own limit for each file. */
 #define COPY_BYTES_MAX ((size_t)64 * 1024 * 1024)
 
-enum { IS_PATH = 1, ANY_CLUSTER = 2 };
+enum { IS_PATH = 1, ANY_CLUSTER = 2, HAS_URLS = 4 };
 
 /* The setting in the file, and the environment variable that the library reads. The CA counts for
  * any cluster: without it, a credential from the environment would be sent unencrypted. */
@@ -33,8 +33,8 @@ static const struct setting {
     {"endpoints", "FENCELOCK_ENDPOINTS", FL_CONF_LIST, ANY_CLUSTER},
     {"cluster_id", "FENCELOCK_CLUSTER_ID", FL_CONF_SINGLE},
     {"credential_file", "FENCELOCK_CREDENTIAL_FILE", FL_CONF_SINGLE, IS_PATH},
-    {"redis", "FENCELOCK_REDIS", FL_CONF_PAIRS},
-    {"redis_sentinels", "FENCELOCK_REDIS_SENTINELS", FL_CONF_PAIRS},
+    {"redis", "FENCELOCK_REDIS", FL_CONF_PAIRS, HAS_URLS},
+    {"redis_sentinels", "FENCELOCK_REDIS_SENTINELS", FL_CONF_PAIRS, HAS_URLS},
     {"redis_user", "FENCELOCK_REDIS_USER", FL_CONF_SINGLE},
     {"redis_password", "FENCELOCK_REDIS_PASSWORD", FL_CONF_SECRET},
     {"redis_password_file", "FENCELOCK_REDIS_PASSWORD_FILE", FL_CONF_SINGLE, IS_PATH},
@@ -63,6 +63,9 @@ struct reader {
     struct fl_warnings *warnings;
     char *why;
 };
+
+/* By setting: whether its variable has the value of a file, rather than a value from the user. */
+static bool is_from_file[N_SETTINGS];
 
 /* An empty variable counts as not set. */
 static const char *variable_value(const char *name)
@@ -230,11 +233,63 @@ static void name_implied_ca(struct reader *reader)
         *ca = fl_xstrdup("system");
 }
 
+/* Returns a copy of a list of Redis servers without the logins in its URLs. As in the library, a
+ * login ends at the last @. The addresses must stay: a program that lacks them would silently take
+ * its fast locks elsewhere. */
+static char *without_logins(const char *list)
+{
+    char *copy = fl_xstrdup(list);
+
+    for (char *login = copy; (login = strstr(login, "://")) != NULL;) {
+        const char *next, *at;
+
+        login += strlen("://");
+        next = strstr(login, "://");
+        at = memrchr(login, '@', next != NULL ? (size_t)(next - login) : strlen(login));
+        if (at != NULL)
+            memmove(login, at + 1, strlen(at + 1) + 1);
+    }
+    return copy;
+}
+
+/* Whether the variable has the file's value, except for the logins that `run` has removed. */
+static bool lacks_only_logins(const struct reader *reader, size_t setting)
+{
+    const char *value = reader->values[setting], *set = getenv(settings[setting].variable);
+    char *plain;
+    bool is_same;
+
+    if ((settings[setting].traits & HAS_URLS) == 0 || value == NULL || set == NULL ||
+        variable_value(INHERITED) == NULL)
+        return false;
+    plain = without_logins(value);
+    is_same = strcmp(plain, set) == 0;
+    free(plain);
+    return is_same;
+}
+
 static bool is_exported(const struct reader *reader, size_t setting)
 {
     const char *value = reader->values[setting], *set = getenv(settings[setting].variable);
 
-    return value != NULL && set != NULL && strcmp(set, value) == 0;
+    return (value != NULL && set != NULL && strcmp(set, value) == 0) ||
+           lacks_only_logins(reader, setting);
+}
+
+/* A value from the user stays. */
+static void export_value(const struct reader *reader, size_t setting)
+{
+    if (getenv(settings[setting].variable) != NULL && !lacks_only_logins(reader, setting))
+        return;
+    setenv(settings[setting].variable, reader->values[setting], 1);
+    is_from_file[setting] = true;
+}
+
+static bool is_for_other_cluster(const struct reader *reader, const char *endpoints)
+{
+    const char *own = reader->values[ENDPOINTS];
+
+    return endpoints != NULL && own != NULL && !are_all_listed(endpoints, own);
 }
 
 /* The script under `fencelock run` may change its directory. */
@@ -264,8 +319,8 @@ static bool is_outer_file(const char *path)
 
 static void export_values(const struct reader *reader, const char *endpoints, bool is_inherited)
 {
-    const char *own = reader->values[ENDPOINTS], *withheld = NULL;
-    bool is_other = endpoints != NULL && own != NULL && !are_all_listed(endpoints, own);
+    const char *withheld = NULL;
+    bool is_other = is_for_other_cluster(reader, endpoints);
 
     for (size_t i = 0; i < N_SETTINGS; i++) {
         const char *value = reader->values[i], *set = getenv(settings[i].variable);
@@ -273,7 +328,7 @@ static void export_values(const struct reader *reader, const char *endpoints, bo
         if (value == NULL)
             continue;
         if (!is_other || (settings[i].traits & ANY_CLUSTER) != 0) {
-            setenv(settings[i].variable, value, 0);
+            export_value(reader, i);
             /* A template may have left it empty. An implied CA matters only for other endpoints. */
             if (set != NULL && set[0] == '\0' && (reader->key_lines[i] != 0 || is_other))
                 fl_warnings_add(reader->warnings,
@@ -322,6 +377,25 @@ static void forget_outer_file(const char *path, struct fl_warnings *warnings)
     }
 }
 
+/* For a `fencelock` within `run` that reads no file of its own, for example because the script has
+ * changed HOME or its directory. It has inherited all settings except the passwords. */
+static void export_outer_passwords(const char *endpoints)
+{
+    char why[FL_CONF_WHY_BYTES];
+    struct fl_warnings repeated = {0};
+    struct reader outer = {.path = variable_value(INHERITED), .warnings = &repeated, .why = why};
+    bool is_usable = outer.path != NULL && !cli_is_descriptor_path(outer.path) &&
+                     read_file(&outer) == FL_OK && !is_for_other_cluster(&outer, endpoints);
+
+    for (size_t i = 0; i < N_SETTINGS; i++) {
+        if (is_usable && outer.values[i] != NULL &&
+            (settings[i].kind == FL_CONF_SECRET || lacks_only_logins(&outer, i)))
+            export_value(&outer, i);
+        free(outer.values[i]);
+    }
+    fl_warnings_deinit(&repeated);
+}
+
 static void add_warning(void *warnings, const char *warning)
 {
     fl_warnings_add(warnings, "%s", warning);
@@ -360,11 +434,29 @@ int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char 
         name_implied_ca(&reader);
         if (r == FL_OK)
             export_values(&reader, endpoints != NULL ? endpoints : set, is_inherited);
+    } else {
+        export_outer_passwords(endpoints != NULL ? endpoints : set);
     }
     for (size_t i = 0; i < N_SETTINGS; i++)
         free(reader.values[i]);
     warn_about_environment(warnings);
     return r;
+}
+
+void cli_withhold_passwords(void)
+{
+    for (size_t i = 0; i < N_SETTINGS; i++) {
+        const char *value = is_from_file[i] ? getenv(settings[i].variable) : NULL;
+
+        if (value != NULL && settings[i].kind == FL_CONF_SECRET) {
+            unsetenv(settings[i].variable);
+        } else if (value != NULL && (settings[i].traits & HAS_URLS) != 0) {
+            char *plain = without_logins(value);
+
+            setenv(settings[i].variable, plain, 1);
+            free(plain);
+        }
+    }
 }
 
 bool cli_is_descriptor_path(const char *path)
@@ -392,6 +484,24 @@ static int copy_to_memory(const char *path)
     }
     fl_buf_deinit(&content);
     return copy;
+}
+
+void cli_copy_piped_config(void)
+{
+    const char *path = variable_value("FENCELOCK_CLIENT_CONFIG");
+    char process[16] = "", copy_path[48];
+    int copy;
+
+    /* getpid() may be of another namespace than /proc. */
+    if (path == NULL || !cli_is_descriptor_path(path) ||
+        variable_value("FENCELOCK_ENDPOINTS") != NULL ||
+        readlink("/proc/self", process, sizeof process - 1) < 0)
+        return;
+    copy = copy_to_memory(path);
+    if (copy < 0)
+        return;
+    snprintf(copy_path, sizeof copy_path, "/proc/%s/fd/%d", process, copy);
+    setenv("FENCELOCK_CLIENT_CONFIG", copy_path, 1);
 }
 
 size_t cli_copy_piped_settings(int ret_copies[CLI_SETTINGS_FILES_MAX])

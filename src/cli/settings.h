@@ -12,6 +12,14 @@
  * that it does not list. FL_E_INVALID: `why` (FL_CONF_WHY_BYTES) has file, line and cause. */
 int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char *why);
 
+/* Removes the passwords that cli_read_settings() has put into the environment. Call it before the
+ * command of `run` starts. A nested `fencelock` reads them from the file again. */
+void cli_withhold_passwords(void);
+
+/* If FENCELOCK_CLIENT_CONFIG names a file descriptor, points it at a copy in memory, which a nested
+ * `fencelock` can read for as long as this process lives. Call it before cli_read_settings(). */
+void cli_copy_piped_config(void);
+
 /* Returns whether `path` stands for a file descriptor of this process, as /dev/stdin and the
  * shell's <(...) do. */
 bool cli_is_descriptor_path(const char *path);

@@ -18,6 +18,7 @@
 #include "base/writeback.h"
 #include "cli/cli.h"
 #include "cli/cluster/backup_series.h"
+#include "cli/private_file.h"
 #include "cli/sync.h"
 
 /* At most this many bytes are being written to the disk. */
@@ -239,6 +240,8 @@ static int write_to_output(struct writing *w)
     if (isatty(STDOUT_FILENO))
         return cli_error("a backup is binary: redirect the output to a file or a program. With "
                          "`kubectl exec` or `docker run`, omit -t");
+    if (cli_make_output_private() != 0)
+        return CLI_EXIT_FAILED;
     w->file = dup(STDOUT_FILENO);
     if (w->file < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0)
         return cli_error("cannot use the standard output: %s", strerror(errno));

@@ -17,6 +17,7 @@
 #include "base/file.h"
 #include "base/str.h"
 #include "cli/cli.h"
+#include "cli/private_file.h"
 #include "cli/sync.h"
 
 #define SECRET_BYTES 32
@@ -105,17 +106,6 @@ static int sync_output(void)
     return error == 0 && fsync(STDOUT_FILENO) != 0 && errno != EINVAL ? errno : error;
 }
 
-/* The shell creates the file of `> payments.secret` readable for all users. */
-static void keep_output_secret(void)
-{
-    struct stat file;
-
-    if (fstat(STDOUT_FILENO, &file) == 0 && S_ISREG(file.st_mode) && (file.st_mode & 077) != 0 &&
-        fchmod(STDOUT_FILENO, 0600) < 0)
-        cli_error("other users may read the secret in the output file: cannot change its mode: %s",
-                  strerror(errno));
-}
-
 /* `descriptor` is open for `file`, if there is one. */
 static int make(const struct cli_common *common, const char *identity, uint64_t days,
                 const char *file, int descriptor)
@@ -128,7 +118,6 @@ static int make(const struct cli_common *common, const char *identity, uint64_t 
         return cli_error("cannot get random numbers: %s", strerror(errno));
     put_hex(secret + sizeof PREFIX - 1, random, sizeof random);
     write_line(identity, secret, days, line);
-    keep_output_secret();
     if (common->json)
         cli_print_json(json_pack("{s:s, s:s}", "credential", secret, "line", line));
     else if (file != NULL)
@@ -171,6 +160,8 @@ static int credential(struct cli_common *common, int argc, char **argv)
         return cli_error("%s is not a credentials file: give --add the file that the nodes' option "
                          "\"credentials\" names, or a new file",
                          file);
+    if (cli_make_output_private() != 0)
+        return CLI_EXIT_FAILED;
     descriptor = file != NULL ? open(file, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0644) : -1;
     if (file != NULL && (descriptor < 0 || !cli_sync_parent(file)))
         return cli_error("%s: %s", file, strerror(errno));

@@ -21,6 +21,7 @@
 #include "cli/causes.h"
 #include "cli/cli.h"
 #include "cli/printing.h"
+#include "cli/private_file.h"
 #include "cli/run/exit_watch.h"
 #include "cli/run/keeper.h"
 #include "cli/run/lease.h"
@@ -309,12 +310,17 @@ static int print_report(const struct keeper *k, const struct report *report, con
 }
 
 /* Checks that the open and locked file may be overwritten. Returns the exit code. */
-static int take_file(struct keeper *k)
+static int take_file(struct keeper *k, bool is_new)
 {
     if (keeper_is_foreign(k->file))
         return cli_error("the file %s is damaged, or has text that \"fencelock acquire\" did not "
                          "write. --hold-session overwrites and deletes its file, so give it the "
                          "path of a new file, not the file that the lock protects",
+                         k->path);
+    /* A new file has the right mode, unless its file system has neither modes nor owners. */
+    if (!is_new && !cli_make_private(k->file))
+        return cli_error("other users could read %s and release the lock, and only the file's "
+                         "owner can change its mode: give --hold-session the path of a new file",
                          k->path);
     return cli_check_earlier_lease(k->common, &k->request, k->path, k->file, &k->has_held_lease);
 }
@@ -326,7 +332,7 @@ static int open_file(struct keeper *k)
 
     for (;; close(k->file), usleep(RETRY_MS * 1000)) {
         struct stat status;
-        bool is_locked;
+        bool is_new = access(k->path, F_OK) != 0, is_locked;
 
         k->file = open(k->path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
         if (k->file < 0)
@@ -343,7 +349,7 @@ static int open_file(struct keeper *k)
             continue; /* its last user has just deleted it */
         cli_exit_if_superseded(k->common, &k->request, k->file);
         if (is_locked)
-            return take_file(k);
+            return take_file(k, is_new);
         if (fl_boot_ms() >= until_ms || !cli_displace_older_request(&k->request, k->file))
             return cli_error("the file %s already stores another lock: release that lock first",
                              k->path);

@@ -116,6 +116,28 @@ class Secrecy(Programs):
         self.write("client.conf", "endpoints = 127.0.0.1:10\ncredential_file = withheld\n")
         self.assertIn("does not list", self.call(TOOL, "describe", "--endpoints=127.0.0.1:1", code=64).stderr)
 
+    def test_a_command_inherits_no_password_of_the_file_but_a_nested_tool_finds_it(self):
+        redis = self.enterContext(Redis(requirepass="hunter2"))
+        endpoint = self.start(SMALL)[1]
+        (self.dir / "sub").mkdir()
+        (self.dir / ".config/fencelock").mkdir(parents=True)
+        nested = [TOOL, "run", "b", "--tier=fast", "--timeout=1m", "--", "env"]
+        for login in f"redis = {redis.address}\nredis_password = hunter2", f"redis = redis://:hunter2@{redis.address}":
+            for name in "client.conf", ".config/fencelock/client.conf":
+                self.write(name, f"endpoints = {endpoint}\n{login}\n")
+            for outer, inner in (([], []), (["env", "FENCELOCK_CLIENT_CONFIG=client.conf"], ["env", "-C", "sub"]),
+                                 (["env", "FENCELOCK_CLIENT_CONFIG=", "XDG_CONFIG_HOME=", f"HOME={self.dir}"],
+                                  ["env", "HOME=/nowhere"]),
+                                 (["bash", "-c", 'FENCELOCK_CLIENT_CONFIG=<(cat client.conf) "$@"', "-"], [])):
+                with self.subTest(login, outer=outer):
+                    run = [*outer, TOOL, "run", "a", "--timeout=1m", "--"]
+                    for variables in self.call(*run, "env").stdout, self.call(*run, *inner, *nested).stdout:
+                        self.assertNotIn("hunter2", variables)
+                        self.assertIn(redis.address, variables)
+                    self.assertIn("FENCELOCK_FAST_TOKEN=", variables)
+        self.assertIn("=own", self.call(TOOL, "run", "a", "--", "env", REDIS_SENTINEL_PASSWORD="own",
+                                        ENDPOINTS=endpoint).stdout)
+
     def test_a_command_inherits_no_connection_or_file(self):
         self.env["FENCELOCK_ENDPOINTS"] = self.start(SMALL)[1]
         self.call(TOOL, "acquire", "b", "--lease=1h", "--timeout=1m", "--hold-session=lease")

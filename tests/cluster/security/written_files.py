@@ -29,7 +29,9 @@ COMMANDS = {
     "fencelock backup saved": "",
     "fencelock backup in/saved": "mkdir -m 700 in && touch in/saved in/saved.part",
     "fencelock backup series --keep 1": "mkdir -m 700 series && fencelock backup series --keep 1",
-    "fencelock backup - > saved": "install -m 600 /dev/null saved",
+    "fencelock backup - > saved": "",
+    "fencelock backup /dev/stdout >> saved": "touch saved",
+    "fencelock acquire existing/$$ --lease 1m --hold-session lease": "touch lease",
     RESTORE: "fencelock backup saved",
     "env FENCELOCK_DIR=. FENCELOCK_NODE_ID=1 SET_ASIDE_1=1 fencelock kubernetes prepare":
         "install -m 600 /dev/null log",
@@ -137,8 +139,18 @@ class Modes(Case):
             with self.subTest(command):
                 self.check_modes(self.directory_after(f"{before}\n{command}"))
 
+    @unittest.skipIf(os.geteuid(), "needs root to give a file to another user")
+    def test_a_readable_file_of_another_user_gets_no_secret(self):
+        directory = self.directory_after("touch theirs; chown 1 theirs")
+        unprivileged = "setpriv --bounding-set=-fowner fencelock"
+        for command in "backup - > theirs", "credential a > theirs", "acquire theirs --hold-session theirs":
+            done = self.shell(f"{unprivileged} {command}", directory, code=70)
+            self.assertIn("other users could read", done.stderr)
+            self.assertEqual(os.path.getsize(f"{directory}/theirs"), 0)
+        self.shell(f"chmod 600 theirs; {unprivileged} backup - > theirs; test -s theirs", directory)
+
     def test_the_file_of_a_session(self):
-        directory = self.directory_after("fencelock acquire kept --hold-session session")
+        directory = self.directory_after("touch session; fencelock acquire kept --hold-session session")
         self.addCleanup(self.shell, "fencelock release session", directory)
         self.check_modes(directory)
 
