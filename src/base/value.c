@@ -182,6 +182,16 @@ static bool add_term(const struct term *term, uint64_t factor, uint64_t *sum)
            !__builtin_add_overflow(*sum, whole, sum) && !__builtin_add_overflow(*sum, part, sum);
 }
 
+bool fl_value_lacks_unit(struct fl_str text)
+{
+    struct term term;
+    uint64_t ms = 0;
+
+    text = fl_value_trim(text);
+    return take_term(&text, &term) && term.unit.len == 0 && text.len == 0 &&
+           (!add_term(&term, 1000, &ms) || ms != 0);
+}
+
 bool fl_value_time(struct fl_str text, uint64_t bare_ms, uint64_t *ret_ms)
 {
     static const struct unit units[] = {
@@ -357,7 +367,8 @@ static bool is_within_edits(struct fl_str a, struct fl_str b, size_t n_edits)
 
 bool fl_value_is_service_link(const char *variable)
 {
-    return strstr(variable, "_PORT=tcp://") != NULL;
+    return strstr(variable, "_PORT=tcp://") != NULL || strstr(variable, "_PORT=udp://") != NULL ||
+           strstr(variable, "_PORT=sctp://") != NULL;
 }
 
 bool fl_value_resembles(struct fl_str typed, const char *name)
@@ -369,6 +380,8 @@ bool fl_value_resembles(struct fl_str typed, const char *name)
     struct fl_str wanted = fl_str_from(name);
     size_t n_edits = wanted.len < 7 ? 1 : 2;
 
+    if (typed.len <= 2) /* CI is no misspelling of CA */
+        return is_within_edits(typed, wanted, 0);
     for (size_t i = 0; i < typed.len; i++) {
         bool is_separated = fold(typed.data[i]) == '-'; /* match both CA_CERT and CACERT */
         struct fl_str head = {typed.data, i}, tail = after(typed, i + is_separated);

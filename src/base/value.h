@@ -41,6 +41,8 @@ bool fl_value_bool(struct fl_str text, bool *ret_value);
 /* Parses a duration such as "500ms", "1.5m", "1h30m" or "2 days". A number without a unit is
  * multiplied by `bare_ms`. Returns false if the text is invalid. */
 bool fl_value_time(struct fl_str text, uint64_t bare_ms, uint64_t *ret_ms);
+/* Whether `text` is a number without a unit, other than 0. */
+bool fl_value_lacks_unit(struct fl_str text);
 /* Parses a size such as "2GiB" or "64M" (both binary), "1.5 GB" (decimal), or a plain number of
  * bytes. Returns false if the text is invalid. */
 bool fl_value_size(struct fl_str text, uint64_t *ret_bytes);

@@ -1,10 +1,13 @@
 #include "cli/settings.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -77,8 +80,24 @@ static const char *variable_value(const char *name)
 
 /* --- Reading the file --- */
 
-/* The first of: $FENCELOCK_CLIENT_CONFIG, the user's file, the system's file. NULL: none. */
-static const char *find_file(char *out, size_t size)
+/* Also true for a broken link, and if the file's own directory is closed to us. A closed directory
+ * further up, such as another user's HOME, is no sign of a file. */
+static bool may_exist(const char *path)
+{
+    char directory[PATH_MAX];
+    struct stat status;
+
+    if (lstat(path, &status) == 0)
+        return true;
+    if (errno == ENOENT || errno == ENOTDIR)
+        return false;
+    snprintf(directory, sizeof directory, "%s", path);
+    return lstat(dirname(directory), &status) == 0;
+}
+
+/* The first of: $FENCELOCK_CLIENT_CONFIG, the user's file, the system's file. NULL: none. A user
+ * who names the endpoints does not need the system's file, which may be only for root. */
+static const char *find_file(bool has_endpoints, char *out, size_t size)
 {
     const char *named = getenv("FENCELOCK_CLIENT_CONFIG");
     const char *config = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
@@ -89,9 +108,21 @@ static const char *find_file(char *out, size_t size)
         snprintf(out, size, "%s/fencelock/client.conf", config);
     else
         snprintf(out, size, "%s/.config/fencelock/client.conf", home != NULL ? home : "");
-    if (access(out, F_OK) == 0) /* if it is unreadable, the system's file is no substitute */
+    if (may_exist(out)) /* if it is unreadable, the system's file is no substitute */
         return out;
-    return access(SYSTEM_FILE, R_OK) == 0 ? SYSTEM_FILE : NULL;
+    if (has_endpoints ? access(SYSTEM_FILE, R_OK) == 0 : may_exist(SYSTEM_FILE))
+        return SYSTEM_FILE;
+    return NULL;
+}
+
+static int check_readable(const char *path, char *why)
+{
+    if (faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0 || errno != EACCES)
+        return FL_OK; /* reading the file reports other errors */
+    snprintf(why, FL_CONF_WHY_BYTES,
+             "cannot read %s: %s. Give this user access to the file, or set FENCELOCK_ENDPOINTS",
+             FL_PATH_SHOWN(path), strerror(EACCES));
+    return FL_E_INVALID;
 }
 
 /* NULL: unknown. */
@@ -219,16 +250,24 @@ static bool are_all_listed(const char *endpoints, const char *listed)
     return is_listed;
 }
 
+static bool names_tls_scheme(const char *endpoints)
+{
+    char why[FL_ENDPOINT_WHY_BYTES], *plain = NULL;
+    bool needs_tls = false;
+
+    if (endpoints != NULL)
+        (void)fl_endpoints_read(endpoints, FL_PORT_CLIENT, &plain, &needs_tls, why);
+    free(plain);
+    return needs_tls;
+}
+
 /* If the file turns on TLS by https:// or a certificate alone, other endpoints get TLS too. */
 static void name_implied_ca(struct reader *reader)
 {
     char **ca = &reader->values[find_setting(FL_STR("ca")) - settings];
-    bool needs_tls = reader->values[find_setting(FL_STR("cert")) - settings] != NULL;
-    char why[FL_ENDPOINT_WHY_BYTES], *plain = NULL;
+    bool needs_tls = reader->values[find_setting(FL_STR("cert")) - settings] != NULL ||
+                     names_tls_scheme(reader->values[ENDPOINTS]);
 
-    if (reader->values[ENDPOINTS] != NULL)
-        (void)fl_endpoints_read(reader->values[ENDPOINTS], FL_PORT_CLIENT, &plain, &needs_tls, why);
-    free(plain);
     if (needs_tls && *ca == NULL)
         *ca = fl_xstrdup("system");
 }
@@ -396,25 +435,28 @@ static void export_outer_passwords(const char *endpoints)
     fl_warnings_deinit(&repeated);
 }
 
-static void add_warning(void *warnings, const char *warning)
+static int check_environment(const char *endpoints, char *why)
 {
-    fl_warnings_add(warnings, "%s", warning);
-}
-
-static void warn_about_environment(struct fl_warnings *warnings)
-{
-    fl_client_variables_check(add_warning, warnings);
-    if ((variable_value("FENCELOCK_KEY") != NULL ||
-         variable_value("FENCELOCK_SERVER_NAME") != NULL) &&
-        variable_value("FENCELOCK_CA") == NULL && variable_value("FENCELOCK_CERT") == NULL)
-        fl_warnings_add(warnings, "setting only a client key or a server name does not turn on "
-                                  "TLS: set FENCELOCK_CA to a file, or to \"system\"");
+    if (!fl_client_variables_check(endpoints != NULL ? "endpoints" : "", why))
+        return FL_E_INVALID;
+    /* An empty CA turns TLS off on purpose. */
+    if ((variable_value("FENCELOCK_KEY") == NULL &&
+         variable_value("FENCELOCK_SERVER_NAME") == NULL) ||
+        getenv("FENCELOCK_CA") != NULL || variable_value("FENCELOCK_CERT") != NULL ||
+        names_tls_scheme(endpoints != NULL ? endpoints : variable_value("FENCELOCK_ENDPOINTS")))
+        return FL_OK;
+    snprintf(why, FL_CONF_WHY_BYTES,
+             "setting only a client key or a server name does not turn on TLS: set FENCELOCK_CA to "
+             "a file or to \"system\", or unset FENCELOCK_KEY and FENCELOCK_SERVER_NAME");
+    return FL_E_INVALID;
 }
 
 int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char *why)
 {
     char path[PATH_MAX];
-    struct reader reader = {.path = find_file(path, sizeof path), .warnings = warnings, .why = why};
+    bool has_endpoints = endpoints != NULL || variable_value("FENCELOCK_ENDPOINTS") != NULL;
+    struct reader reader = {
+        .path = find_file(has_endpoints, path, sizeof path), .warnings = warnings, .why = why};
     bool is_inherited =
         reader.path != NULL && is_outer_file(reader.path) && access(reader.path, R_OK) == 0;
     const char *set;
@@ -424,13 +466,10 @@ int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char 
     set = variable_value("FENCELOCK_ENDPOINTS");
     if (set == NULL)
         unsetenv("FENCELOCK_ENDPOINTS");
-    /* Otherwise a service would only say that nobody answers at the default address. */
-    if (reader.path == NULL && set == NULL && endpoints == NULL && access(SYSTEM_FILE, R_OK) != 0 &&
-        errno == EACCES)
-        fl_warnings_add(warnings, "cannot read " SYSTEM_FILE
-                                  ": permission denied; using the default endpoint");
     if (reader.path != NULL && (set == NULL || is_inherited)) {
-        r = read_file(&reader);
+        r = check_readable(reader.path, why);
+        if (r == FL_OK)
+            r = read_file(&reader);
         name_implied_ca(&reader);
         if (r == FL_OK)
             export_values(&reader, endpoints != NULL ? endpoints : set, is_inherited);
@@ -439,8 +478,7 @@ int cli_read_settings(const char *endpoints, struct fl_warnings *warnings, char 
     }
     for (size_t i = 0; i < N_SETTINGS; i++)
         free(reader.values[i]);
-    warn_about_environment(warnings);
-    return r;
+    return r == FL_OK ? check_environment(endpoints, why) : r;
 }
 
 void cli_withhold_passwords(void)

@@ -29,9 +29,10 @@ enum trait {
      * disable a safety check for all later restores. */
     VOUCHES = 1 << 14,
     IDENTITY = 1 << 15, /* the keys of its PAIRS are identities */
-    /* A TIME that is normally seconds or longer. A small number without a unit causes a warning,
-     * because the user may have meant seconds. */
+    /* A TIME that is normally seconds or longer. A number without a unit is refused, because the
+     * user may have meant seconds. */
     LONG = 1 << 16,
+    PROTECTS = 1 << 17, /* a PREFIX whose names get a protection or a limit */
 };
 
 /* Describes one option: its name, its valid values, and the field that stores it. */

@@ -10,14 +10,25 @@
 #include "daemon/option_row.h"
 
 #define SWITCHES "on off yes no true false none null nil enabled disabled"
-/* A time without a unit causes a warning up to this number. A larger number is probably meant as
- * milliseconds. */
-#define BARE_TIME_DOUBTED_MAX 9999
 
 static void warn_about(struct fl_options *o, const struct fl_option_value *value, const char *doubt)
 {
     if (doubt != NULL)
         fl_warnings_add(&o->warnings, "%s %s", value->place, doubt);
+}
+
+/* A limit or a strict prefix that matches no real name protects nothing. So a doubt about it is an
+ * error, unless quotes say that the text is meant. `doubt` may be NULL. */
+static int weigh_doubt(struct fl_options *o, const struct fl_option_value *value, const char *doubt,
+                       char *why)
+{
+    if (doubt == NULL || value->is_quoted || (value->row->traits & PROTECTS) == 0) {
+        warn_about(o, value, doubt);
+        return FL_OK;
+    }
+    snprintf(why, FL_OPTIONS_WHY_BYTES,
+             "%s %s. If you mean this prefix literally, put it in quotes", value->place, doubt);
+    return FL_E_INVALID;
 }
 
 /* Appends the plain form of "HOST:PORT" or "ID=HOST:PORT". Returns an error text, or NULL. */
@@ -42,22 +53,44 @@ static const char *put_endpoint(struct fl_options *o, const struct row *row, con
     return fault;
 }
 
-/* Appends the plain form of "PREFIX" or "PREFIX=N". Returns an error text, or NULL. */
-static const char *put_prefix(struct fl_options *o, const struct fl_option_value *value,
-                              const char *item, struct fl_buf *plain)
+/* Returns the prefix in "PREFIX" or "PREFIX=N", as it was typed. */
+static struct fl_str prefix_of(const struct row *row, const char *item)
 {
-    const char *equals = (value->row->traits & PAIRS) != 0 ? strrchr(item, '=') : NULL, *fault;
-    struct fl_str prefix = {item, equals != NULL ? (size_t)(equals - item) : strlen(item)};
+    const char *equals = (row->traits & PAIRS) != 0 ? strrchr(item, '=') : NULL;
+
+    return (struct fl_str){item, equals != NULL ? (size_t)(equals - item) : strlen(item)};
+}
+
+/* Appends the plain form of "PREFIX" or "PREFIX=N". Returns an error text, or NULL. */
+static const char *put_prefix(const struct row *row, const char *item, struct fl_buf *plain)
+{
+    struct fl_str prefix = prefix_of(row, item);
+    const char *rest = item + prefix.len, *fault;
 
     if (fl_str_equal(prefix, FL_STR("*")))
         return "cannot be * (all names): list the prefixes individually";
     fault = fl_value_prefix(&prefix);
-    warn_about(o, value, fl_value_prefix_doubt(prefix));
-    if (fl_value_is(prefix, "all any " SWITCHES) && !value->is_quoted)
-        warn_about(o, value,
-                   "is not a keyword: it matches only names that begin with these letters");
-    fl_buf_printf(plain, "%.*s%s", FL_STR_ARGS(prefix), equals != NULL ? equals : "");
+    fl_buf_printf(plain, "%.*s%s", FL_STR_ARGS(prefix), rest);
     return fault;
+}
+
+/* Returns why a valid prefix is probably not meant as it is typed, or NULL. */
+static const char *prefix_doubt(const struct fl_option_value *value, const char *item)
+{
+    struct fl_str prefix = prefix_of(value->row, item);
+
+    if (fl_value_is(prefix, "all any everything " SWITCHES) && !value->is_quoted)
+        return "is not a keyword, and matches only names that begin with these letters: list the "
+               "prefixes individually, or remove the option";
+    (void)fl_value_prefix(&prefix);
+    return fl_value_prefix_doubt(prefix);
+}
+
+/* Whether the audit log would go to a file with a name such as "stdout". */
+static bool is_mistaken_audit_log(const struct row *row, struct fl_str text)
+{
+    return strcmp(row->name, "audit-log") == 0 && !fl_value_is(text, "none") &&
+           fl_value_is(text, "- stdout stderr console syslog journal journald " SWITCHES);
 }
 
 /* Returns a warning if a path or name looks like a keyword or a shell expansion, since it will be
@@ -68,10 +101,6 @@ static const char *word_doubt(const struct row *row, struct fl_str text)
 
     if ((row->traits & (FLAG | KEYWORD | SECRET)) != 0 || text.len == 0)
         return NULL;
-    if (strcmp(row->name, "audit-log") == 0 && !fl_value_is(text, "none") &&
-        fl_value_is(text, "- stdout stderr console syslog journal journald " SWITCHES))
-        return "is not a keyword, and is taken literally as a file name: write \"log\" to use the "
-               "normal log, or \"none\" to turn the audit log off";
     if (is_path &&
         (text.data[0] == '~' || text.data[0] == '$' || fl_str_contains(text, FL_STR("${"))))
         return "has ~ or $, which is not expanded here: write the full path";
@@ -79,18 +108,6 @@ static const char *word_doubt(const struct row *row, struct fl_str text)
         return "is not a keyword, and is taken literally: to turn the option off, remove the "
                "option";
     return NULL;
-}
-
-static void warn_about_bare_time(struct fl_options *o, const struct fl_option_value *value,
-                                 struct fl_str text)
-{
-    uint64_t ms;
-
-    if (fl_str_to_number(fl_value_trim(text), BARE_TIME_DOUBTED_MAX, &ms) && ms != 0)
-        fl_warnings_add(&o->warnings,
-                        "%s has no unit, so it means %" PRIu64 " milliseconds: write %" PRIu64
-                        "s if you meant seconds, or %" PRIu64 "ms",
-                        value->place, ms, ms, ms);
 }
 
 /* Appends the plain form of one item, and returns an error text or NULL. It does not catch every
@@ -107,9 +124,9 @@ static const char *put_plain(struct fl_options *o, const struct fl_option_value 
     if ((traits & ENDPOINT) != 0)
         return put_endpoint(o, value->row, item, plain);
     if ((traits & PREFIX) != 0)
-        return put_prefix(o, value, item, plain);
-    if ((traits & LONG) != 0)
-        warn_about_bare_time(o, value, text);
+        return put_prefix(value->row, item, plain);
+    if ((traits & LONG) != 0 && fl_value_lacks_unit(text))
+        return "needs a unit: add ms, s, m, h or d to the number";
     if (((traits & TIME) != 0 &&
          fl_value_time(text, (traits & SECONDS) != 0 ? 1000 : 1, &number)) ||
         ((traits & SIZE) != 0 && fl_value_size(text, &number))) {
@@ -117,6 +134,9 @@ static const char *put_plain(struct fl_options *o, const struct fl_option_value 
         return NULL;
     }
     text = (traits & (PATH | NAME | SECRET)) != 0 ? fl_value_chomp(text) : fl_value_trim(text);
+    if (is_mistaken_audit_log(value->row, text))
+        return "is not a keyword: write \"log\" to use the normal log, \"none\" to turn the audit "
+               "log off, or the path of a file";
     warn_about(o, value, word_doubt(value->row, text));
     if ((traits & PATH) != 0 && fl_value_is(text, "log none system"))
         traits |= KEYWORD;
@@ -151,6 +171,7 @@ static int read_item(struct fl_options *o, const struct fl_option_value *value, 
     const struct row *row = value->row;
     struct fl_buf plain = FL_BUF_INIT;
     const char *fault = put_plain(o, value, item, &plain);
+    const char *doubt = (row->traits & PREFIX) != 0 ? prefix_doubt(value, item) : NULL;
     int r = FL_E_INVALID;
 
     fl_buf_put_u8(&plain, 0);
@@ -175,7 +196,7 @@ static int read_item(struct fl_options *o, const struct fl_option_value *value, 
                      ? ""
                      : ", but has a character that is not ASCII");
     } else {
-        r = FL_OK;
+        r = weigh_doubt(o, value, doubt, why);
     }
     fl_buf_deinit(&plain);
     return r;
@@ -205,32 +226,67 @@ static bool is_setting(const char *item)
     return item[key.len] == '=' && fl_option_row_find(key) != NULL;
 }
 
-int fl_option_value_read(struct fl_options *o, const struct fl_option_value *value, char *why)
+static bool ends_like_prefix(const char *text)
 {
-    unsigned traits = value->row->traits;
-    char *rest = value->text, *item;
-    bool is_quoted = value->is_quoted;
+    return text[0] != '\0' && strchr("/*:", text[strlen(text) - 1]) != NULL;
+}
+
+/* `text` is one prefix that has a blank. "shared things/" is evidently that, but "payout invoice"
+ * is probably a list. */
+static int read_prefix_with_blank(struct fl_options *o, const struct fl_option_value *value,
+                                  const char *text, char *why)
+{
+    const char *doubt = "is one prefix with a blank in it: if you meant several prefixes, separate "
+                        "them with commas";
+
+    if (value->is_quoted && (value->row->traits & COMMAS) == 0)
+        doubt = NULL;
+    if (ends_like_prefix(text))
+        warn_about(o, value, doubt);
+    else if (weigh_doubt(o, value, doubt, why) < 0)
+        return FL_E_INVALID;
+    return read_item(o, value, text, why);
+}
+
+static int read_list(struct fl_options *o, const struct fl_option_value *list, char *why)
+{
+    static const char joined[] = "has a prefix that looks like KEY=VALUE: if you meant a setting, "
+                                 "put it on its own line";
+    unsigned traits = list->row->traits;
+    char *rest = list->text;
     int r = FL_OK;
 
-    /* Remove enclosing quotes, because `docker --env-file` passes them on as part of the value. */
-    if (!is_quoted && (traits & (PATH | NAME | SECRET)) == 0)
-        is_quoted = fl_value_unquote_whole(rest);
-    if ((traits & LIST) == 0 || (*rest == '\0' && (traits & COMMAS) == 0))
-        return read_item(o, value, rest, why);
-    if ((traits & (PREFIX | PAIRS)) == PREFIX && (is_quoted || (traits & COMMAS) == 0) &&
-        has_blank_within_prefix(rest)) {
-        if (!is_quoted || (traits & COMMAS) != 0)
-            warn_about(o, value,
-                       "is one prefix with a blank in it: if you meant several prefixes, separate "
-                       "them with commas");
-        return read_item(o, value, rest, why);
-    }
-    while (r == FL_OK && (item = fl_value_next_item(&rest, (traits & PAIRS) != 0)) != NULL) {
-        if ((traits & (PREFIX | PAIRS)) == PREFIX && item != value->text && is_setting(item))
-            warn_about(o, value,
-                       "has a prefix that looks like KEY=VALUE: if you meant a setting, put it on "
-                       "its own line");
-        r = read_item(o, value, item, why);
+    while (r == FL_OK) {
+        struct fl_option_value value = *list;
+        const char *item;
+
+        value.is_quoted |= fl_value_quoted_len(rest + strspn(rest, "," FL_BLANKS)) != 0;
+        item = fl_value_next_item(&rest, (traits & PAIRS) != 0);
+        if (item == NULL)
+            break;
+        if ((traits & (PREFIX | PAIRS)) == PREFIX && item != list->text && is_setting(item)) {
+            if (ends_like_prefix(item))
+                warn_about(o, &value, joined);
+            else if (weigh_doubt(o, &value, joined, why) < 0)
+                return FL_E_INVALID;
+        }
+        r = read_item(o, &value, item, why);
     }
     return r;
+}
+
+int fl_option_value_read(struct fl_options *o, const struct fl_option_value *given, char *why)
+{
+    struct fl_option_value value = *given;
+    unsigned traits = value.row->traits;
+
+    /* Remove enclosing quotes, because `docker --env-file` passes them on as part of the value. */
+    if (!value.is_quoted && (traits & (PATH | NAME | SECRET)) == 0)
+        value.is_quoted = fl_value_unquote_whole(value.text);
+    if ((traits & LIST) == 0 || (*value.text == '\0' && (traits & COMMAS) == 0))
+        return read_item(o, &value, value.text, why);
+    if ((traits & (PREFIX | PAIRS)) == PREFIX && (value.is_quoted || (traits & COMMAS) == 0) &&
+        has_blank_within_prefix(value.text))
+        return read_prefix_with_blank(o, &value, value.text, why);
+    return read_list(o, &value, why);
 }

@@ -12,9 +12,10 @@
 #include "base/value.h"
 #include "daemon/option_row.h"
 
-#define WHY_BYTES   FL_OPTIONS_WHY_BYTES
-#define PLACE_BYTES 256
-#define ENV_PREFIX  "FENCELOCK_"
+#define WHY_BYTES      FL_OPTIONS_WHY_BYTES
+#define PLACE_BYTES    256
+#define VARIABLE_BYTES 64
+#define ENV_PREFIX     "FENCELOCK_"
 
 enum source { FILES, ENVIRONMENT, COMMAND_LINE };
 
@@ -149,39 +150,103 @@ static int collect_file(struct collector *c, const char *path)
 
 /* --- The environment, which also has the variables of clients and of other programs --- */
 
-static void collect_variable(struct collector *c, struct fl_str variable, const char *text)
+/* Returns the name of an environment entry of ours without its prefix, or an empty string. Clients
+ * and Kubernetes have variables that look like misspelt options. */
+static struct fl_str option_name_in(const char *entry)
 {
-    size_t prefix_len = strcspn(variable.data, "_") + 1;
-    struct fl_str name = {variable.data + prefix_len, variable.len - prefix_len};
-    const struct row *row = find_similar(name);
-    char meant[64] = ENV_PREFIX, place[PLACE_BYTES];
+    size_t len = strcspn(entry, "="), start = strcspn(entry, "_=") + 1;
+    struct fl_str name;
 
-    snprintf(place, sizeof place, "the environment variable %.*s", FL_STR_ARGS(variable));
-    if (fl_value_resembles(name, "config") && !fl_value_is(name, "client-config"))
-        fl_warnings_add(&c->options->warnings, "%s is ignored: use --config FILE", place);
-    /* The credential variables belong to clients, and are not misspelt options. */
-    if (row == NULL || fl_value_is(name, "credential credential-file"))
-        return;
-    for (size_t i = 0; row->name[i] != '\0'; i++)
-        meant[strlen(ENV_PREFIX) + i] = (char)(row->name[i] == '-' ? '_' : toupper(row->name[i]));
-    if (!fl_str_equal(variable, fl_str_from(meant)))
-        fl_warnings_add(&c->options->warnings,
-                        "%s is not an option of fencelockd: did you mean %s?", place, meant);
-    /* Ignore an empty list, because deployment templates leave unused lists empty. */
-    else if (*text != '\0' || (row->traits & COMMAS) == 0)
-        add_given(c, ENVIRONMENT, row, text, place);
+    if (entry[len] != '=' || start > len || fl_value_is_service_link(entry) ||
+        !fl_value_is((struct fl_str){entry, start - 1}, "fencelock fencelockd"))
+        return FL_STR("");
+    name = (struct fl_str){entry + start, len - start};
+    return fl_value_is(name, "credential credential-file client-config lease-ms") ? FL_STR("")
+                                                                                  : name;
+}
+
+static const char *variable_of(const struct row *row, char out[VARIABLE_BYTES])
+{
+    snprintf(out, VARIABLE_BYTES, ENV_PREFIX "%s", row->name);
+    for (char *at = out; *at != '\0'; at++)
+        *at = (char)(*at == '-' ? '_' : toupper(*at));
+    return out;
+}
+
+/* Returns the option that the environment entry sets, or NULL. */
+static const struct row *row_set_by(const char *entry)
+{
+    const struct row *row = fl_option_row_find(option_name_in(entry));
+    char variable[VARIABLE_BYTES];
+
+    if (row == NULL)
+        return NULL;
+    return fl_str_equal((struct fl_str){entry, strcspn(entry, "=")},
+                        fl_str_from(variable_of(row, variable)))
+               ? row
+               : NULL;
 }
 
 static void collect_environment(struct collector *c, char **environment)
 {
     for (char **e = environment; *e != NULL; e++) {
+        const struct row *row = row_set_by(*e);
         const char *equals = strchr(*e, '=');
-        struct fl_str program = {*e, strcspn(*e, "_=")};
+        char place[PLACE_BYTES];
 
-        if (equals != NULL && equals != *e + program.len &&
-            fl_value_is(program, "fencelock fencelockd") && !fl_value_is_service_link(*e))
-            collect_variable(c, (struct fl_str){*e, (size_t)(equals - *e)}, equals + 1);
+        /* Ignore an empty list, because deployment templates leave unused lists empty. */
+        if (row == NULL || (equals[1] == '\0' && (row->traits & COMMAS) != 0))
+            continue;
+        snprintf(place, sizeof place, "the environment variable %.*s", (int)(equals - *e), *e);
+        add_given(c, ENVIRONMENT, row, equals + 1, place);
     }
+}
+
+static bool is_given_as(const struct collector *c, const struct row *row, const char *text)
+{
+    for (size_t i = 0; i < c->n; i++)
+        if (fl_option_row_index(c->all[i].value.row) == fl_option_row_index(row) &&
+            strcmp(c->all[i].value.text, text) == 0)
+            return true;
+    return false;
+}
+
+static bool is_config_file(const struct fl_option_sources *sources, const char *path)
+{
+    for (int i = 1; i < sources->argc; i++)
+        if (fl_options_file_at(sources, i) != NULL &&
+            strcmp(fl_options_file_at(sources, i), path) == 0)
+            return true;
+    return false;
+}
+
+/* Refuses a variable that is nearly an option, because that option would stay off. The variable is
+ * harmless if a start script passes its value on, as in --rules "$FENCELOCK_RULES_FILE". */
+static int check_spelling(struct collector *c, const struct fl_option_sources *sources,
+                          const char *entry)
+{
+    struct fl_str name = option_name_in(entry), variable = {entry, strcspn(entry, "=")};
+    const char *text = entry + variable.len + 1;
+    const struct row *row;
+    char meant[VARIABLE_BYTES];
+
+    if (name.len == 0 || *text == '\0' || row_set_by(entry) != NULL)
+        return FL_OK;
+    if (fl_value_resembles(name, "config") && !is_config_file(sources, text)) {
+        snprintf(c->why, WHY_BYTES,
+                 "the environment variable %.*s is not an option of fencelockd: pass --config "
+                 "FILE, or unset the variable",
+                 FL_STR_ARGS(variable));
+        return FL_E_INVALID;
+    }
+    row = find_similar(name);
+    if (row == NULL || is_given_as(c, row, text))
+        return FL_OK;
+    snprintf(c->why, WHY_BYTES,
+             "the environment variable %.*s is not an option of fencelockd: did you mean %s? "
+             "Rename or unset it",
+             FL_STR_ARGS(variable), variable_of(row, meant));
+    return FL_E_INVALID;
 }
 
 /* --- The command line --- */
@@ -451,6 +516,8 @@ int fl_options_read(struct fl_options *o, const struct fl_option_sources *source
         else
             r = collect_argument(&c, sources, &i);
     }
+    for (char **e = sources->environment; *e != NULL && r == FL_OK; e++)
+        r = check_spelling(&c, sources, *e);
     drop_variables_unused_by_check(&c);
     if (r == FL_OK)
         r = apply_all(&c);

@@ -138,8 +138,8 @@ static void add_prefixes(struct parser *parser, const struct fl_text_word *word)
     struct fl_str part = {word->text.data, 0};
 
     if (word->text.len == 0) /* as a template leaves an unset variable */
-        fl_text_warn(&parser->text, "has an empty prefix, which matches all names: if you mean "
-                                    "that, write *");
+        fl_text_refuse(&parser->text, "has an empty prefix, which would match all names: write the "
+                                      "prefix, or * if you mean all names");
     for (size_t i = 0; i < word->text.len; i++) {
         if (!word->is_quoted && word->text.data[i] == ',' && i + 1 < word->text.len &&
             ends_like_prefix(part)) {

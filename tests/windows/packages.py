@@ -129,9 +129,9 @@ class NativePackage(Package):
 class SetsVariables:
     def test_the_library_sees_variables_that_the_program_has_set(self):
         settings = (f"{name}={value}" for name, value in self.settings.items())
-        done = self.windows(*self.app, "lock", *settings, "FENCELOCK_SERVERNAME=typo", env=environment())
+        done = self.windows(*self.app, "lock", *settings, "FENCELOCK_CREDENTIALS=typo", env=environment())
         self.assertGreater(int(done.stdout), 0)
-        self.assertEqual(re.findall(r"did you mean (\w+)", done.stderr), ["FENCELOCK_SERVER_NAME"])
+        self.assertEqual(re.findall(r"did you mean (\w+)", done.stderr), ["FENCELOCK_CREDENTIAL"])
 
 
 class Python(NativePackage, SetsVariables, Case):

@@ -46,13 +46,14 @@ static void take_valid(struct cli_common *common, const struct cli_option *optio
 {
     uint64_t ms;
 
-    if (cli_parse_long_duration(text, &ms) && ms >= 1000 && ms / 1000 <= CA_VALID_S)
+    if (fl_value_lacks_unit(fl_str_from(text)))
+        cli_usage_error(common, "--valid %s needs a unit: write %sd for days, or %ss for seconds",
+                        text, text, text);
+    else if (cli_parse_long_duration(text, &ms) && ms >= 1000 && ms / 1000 <= CA_VALID_S)
         *(int64_t *)option->value = (int64_t)(ms / 1000);
     else
         cli_usage_error(common, "--valid: invalid value \"%s\": must be a time from 1s to 3650d",
                         text);
-    if (common->exit_code == -1 && text[strspn(text, "0123456789.")] == '\0')
-        cli_error("warning: --valid %s means seconds; for days, write %sd", text, text);
 }
 
 /* The name must be a file name and a DNS name. */

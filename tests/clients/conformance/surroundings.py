@@ -215,8 +215,11 @@ class Settings(Case):
         self.send("client", cert="a").fails("InvalidArgument", "both")
         self.send("client", ca=self.dir / "file").fails("InvalidArgument", "certificate")
         typist = self.interpreter(ENDPOINT="a", TOKEN="1")
-        typist("client").ok()
-        wait_for(lambda: "did you mean FENCELOCK_ENDPOINTS" in "".join(typist.log), "the warning")
+        typist("client", endpoints="a").ok()
+        self.interpreter(CA_FILE="a")("client").fails("InvalidArgument", "did you mean FENCELOCK_CA?")
+        neighbour = self.interpreter(TLS_CA="a", CI="1", REDIS_PORT="tcp://a:1")
+        neighbour("client").ok()
+        wait_for(lambda: "did you mean FENCELOCK_CA" in "".join(neighbour.log), "the warning")
 
     def test_revocation_lists_count_and_files_are_read_again(self):
         self.now = self.dir.stat().st_mtime

@@ -36,10 +36,10 @@ class Processes(Case):
             print(os.wait()[1] == 0 and client.describe(name).holders[0].token == lock.token)
             """).split(), ["True"] * 6)
 
-    def test_a_misspelt_variable_is_named_once(self):
-        first = "import os; os.dup2(1, 2); os.environ['FENCELOCK_CA_FILE'] = 'x'"
+    def test_a_variable_of_nodes_is_named_once(self):
+        first = "import os; os.dup2(1, 2); os.environ['FENCELOCK_TLS_CA'] = 'x'"
         said = self.output("fencelock.Client().close()", first)
-        self.assertEqual(said.count("FENCELOCK_CA_FILE is not a client setting: did you mean FENCELOCK_CA?"), 1)
+        self.assertEqual(said.count("FENCELOCK_TLS_CA is not a client setting: did you mean FENCELOCK_CA?"), 1)
 
     def test_an_interrupt_cancels_the_wait(self):
         self.node.hold(self.name)

@@ -65,16 +65,70 @@ class Options(Programs):
         self.check(f'{NODE}strict_prefixes = a/, "b\u00a0c/"\n')
         self.assertIn("line 4 is not UTF-8 text", self.check(f"{NODE}# Köln\n".encode("cp1252"), code=64).stderr)
 
-    def test_a_long_time_without_a_unit_keeps_its_meaning_and_warns(self):
-        for option, number in ("lease_max", 3600), ("lease_max", 9999), ("auto_replace", 1), ("auto_replace", 30):
-            for done in (self.check(f"{NODE}{option} = {number}\n"),
-                         self.check(NODE, f"--{option.replace('_', '-')}={number}"),
-                         self.check(NODE, **{option.upper(): f'"{number}"'})):
-                self.assertIn(f"{option} = {number}ms ", done.stdout)
-                self.assertIn(f"means {number} milliseconds: write {number}s", done.stderr)
-        for line in "lease_max = 10000", "lease_max = 3600s", "auto_replace = 0", "auto_replace = 30ms", \
+    def test_a_long_time_needs_a_unit(self):
+        for option, number in ("lease_max", 3600), ("lease_max", 86400), ("auto_replace", 1.5), ("auto_replace", 30):
+            for done in (self.check(f"{NODE}{option} = {number}\n", code=64),
+                         self.check(NODE, f"--{option.replace('_', '-')}={number}", code=64),
+                         self.check(NODE, code=64, **{option.upper(): f'"{number}"'})):
+                self.assertIn("needs a unit: add ms, s", done.stderr)
+        self.assertIn("write 365d for days", self.call(TOOL, "cert", "a", "--valid", "365", code=64).stderr)
+        for line in "lease_max = 10000ms", "lease_max = 3600s", "auto_replace = 0", "auto_replace = 30ms", \
                     "election_timeout = 500":
             self.assertEqual(self.check(f"{NODE}{line}\n").stderr, "")
+
+    def test_a_setting_that_would_open_access_or_protect_nothing_is_refused(self):
+        for line, cause in (("strict_prefix = all", "not a keyword"), ("strict_prefixes = a/, ALL", "not a keyword"),
+                            ("prefix_holds = all=5", "not a keyword"), ("strict_prefix = ${TEAM}/", "not expanded"),
+                            ("prefix_waits = a/*/b=5", "star"), ("strict_prefix = payout invoice", "commas"),
+                            ("strict_prefix = a/ rules=x", "its own line"), ("audit_log = stdout", '"log"'),
+                            ("audit_log = off", '"none"')):
+            self.assertRegex(self.check(f"{NODE}{line}\n", code=64).stderr, f"line 4 .*{cause}")
+        for line in ('strict_prefix = "all"', "strict_prefix = all*", 'strict_prefixes = a/, "all", "{eu}/"',
+                     'prefix_holds = "all"=5', "strict_prefix = allowance/", "strict_prefix = shared things/",
+                     "metrics_prefix = all", "audit_log = ./stdout", "audit_log = none", "audit_log = /dev/stdout"):
+            self.check(f"{NODE}{line}\n")
+        for prefix, code in ('""', 64), ("a/, ''", 64), ("*", 0):
+            done = self.check(NODE, RULES=self.write("rules", f"serial 1\na read {prefix}\n"), code=code)
+            self.assertEqual("line 2 has an empty prefix" in done.stderr, code != 0)
+
+    def test_the_variables_of_kubernetes_of_clients_and_of_start_scripts_are_harmless(self):
+        variables = dict.fromkeys(("TOKEN", "TOKENS", "FAST_TOKEN", "NAME", "SESSION", "SLOT", "SLOTS", "LEASE_MS",
+                                   "LEASE_ID", "KEEPER", "LOST", "CI", "VERSION"), "1") | {"RULE": "", "ENDPOINT": ""}
+        for service in "", "REDIS_", "PEERS_", "GATEWAY_", "CA_", "REDIS_SENTINEL_", "HTTP_", "CLIENT_", "0_":
+            variables |= {service + name: "1" for name in (
+                "SERVICE_HOST", "SERVICE_PORT", "SERVICE_PORT_GRPC", "PORT_1_TCP", "PORT_1_TCP_PROTO",
+                "PORT_1_TCP_PORT", "PORT_1_TCP_ADDR")}
+        for protocol in "tcp", "udp":
+            variables |= dict.fromkeys(("PORT", "REDIS_PORT", "PEER_PORT"), f"{protocol}://127.0.0.1:1")
+            self.assertEqual(self.check(NODE, **variables).stderr, "")
+            self.call(TOOL, "ls", "--timeout=100ms", ENDPOINTS=free_address(), code=69, **variables)
+        self.assertEqual(self.check(NODE, "--zone=a", ZONE_NAME="a", CONFIG="conf").stderr, "")
+        self.check(NODE, DATA_DIR="elsewhere", code=64)
+
+    def test_a_client_file_that_cannot_be_read_is_an_error(self):
+        folder = self.dir / "fencelock"
+        folder.mkdir()
+        ordinary = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] * (os.geteuid() == 0)
+        ls = [*ordinary, "env", "FENCELOCK_CLIENT_CONFIG=", f"XDG_CONFIG_HOME={self.dir}", TOOL, "ls", "--timeout=100ms"]
+        (folder / "client.conf").symlink_to("missing")
+        self.assertIn("client.conf: No such file", self.call(*ls, code=64).stderr)
+        self.write("fencelock/missing", f"endpoints = {free_address()}\n")
+        for closed in folder / "missing", folder:
+            closed.chmod(0)
+            self.assertIn("client.conf: Permission denied. Give this user access", self.call(*ls, code=64).stderr)
+            self.call(*ls, ENDPOINTS=free_address(), code=69)
+            closed.chmod(0o700)
+        self.call(*ls, code=69)
+
+    @unittest.skipIf(run("unshare", "--mount", "true", code=None).returncode, "needs root for a mount namespace")
+    def test_the_unreadable_file_of_the_system_does_not_lead_to_the_default_endpoint(self):
+        script = ("ip link set lo up; mount -t tmpfs none /etc; mkdir /etc/fencelock\n"
+                  'install -m 0 /dev/null /etc/fencelock/client.conf; exec "$@"')
+        ls = ["unshare", "--mount", "--net", "sh", "-ec", script, "-", "setpriv",
+              "--bounding-set=-dac_override,-dac_read_search", "env", "FENCELOCK_CLIENT_CONFIG=",
+              f"XDG_CONFIG_HOME={self.dir}", TOOL, "ls", "--timeout=100ms"]
+        self.assertIn("/etc/fencelock/client.conf: Permission denied", self.call(*ls, code=64).stderr)
+        self.call(*ls, "--endpoints=127.0.0.1:1", code=69)
 
     def test_the_words_of_the_packages_lead_to_the_options_of_the_tool(self):
         for typed, meant in ("--permits=3", "--limit N"), ("--min-hold", "--at-least TIME"), ("--fast", "--tier fast"):
@@ -114,7 +168,7 @@ class Options(Programs):
 
     def test_only_variables_that_are_nearly_options_are_named(self):
         for name in ("RULE", "RULES_FILE", "RUELS", "rules", "TLSCERT", "DATA_DIR", "CONFIG"):
-            self.assertIn(f"FENCELOCK_{name} ", self.check(NODE, **{name: "x"}).stderr)
+            self.assertIn(f"FENCELOCK_{name} ", self.check(NODE, code=64, **{name: "x"}).stderr)
         others = ("ENDPOINTS", "CA", "CERT", "KEY", "TOKEN", "NAME", "PORT", "SERVICE_HOST", "GATEWAY_PORT")
         self.assertEqual(self.check(NODE, **dict.fromkeys(others, "x")).stderr, "")
         self.assertIn("did you mean FENCELOCK_ENDPOINTS", self.call(TOOL, "describe", code=64, ENDPOINT="x").stderr)
@@ -149,8 +203,8 @@ class Options(Programs):
         for lines in ("redis_user = u:abab", "redis_user = u abab", "redis_sentinel_user = u:abab",
                       *(f"strict_prefix = a/\n  {stray}" for stray in strays)):
             done = self.check(f"{NODE}redis = a\nredis_sentinels = b\nredis_password = c\n"
-                              f"redis_sentinel_password = d\n{lines}")
-            self.assertIn("seems to contain a secret", done.stdout, lines)
+                              f"redis_sentinel_password = d\n{lines}", code=None)
+            self.assertRegex(done.stdout or done.stderr, "seems to contain a secret|put it in quotes", lines)
             self.assertNotIn("abab", done.stdout + done.stderr)
         self.assertIn("= password:reset/,day=1/", self.check(NODE + "strict_prefix = password:reset/ day=1/").stdout)
 
@@ -162,11 +216,10 @@ class Options(Programs):
         self.assertNotIn(key[-80:-60], said)
 
     def test_a_setting_that_does_not_count_is_reported(self):
-        self.assertIn("put it on its own line", self.check(NODE + "strict_prefix = a/ rules=x").stderr)
         self.assertEqual(self.check(NODE + "strict_prefix = zone=eu/, day=1/").stderr, "")
         self.assertEqual(self.check(NODE, CREDENTIAL="x", CREDENTIAL_FILE="x", CA="x", ENDPOINTS="x").stderr, "")
         self.env.update(FENCELOCKD="x", FENCELOCKD_OPTS="x", FENCELOCKD_RULES="x")
-        self.assertRegex(self.check(NODE).stderr, r"^.*FENCELOCKD_RULES .* did you mean FENCELOCK_RULES\?\n$")
+        self.assertRegex(self.check(NODE, code=64).stderr, r"FENCELOCKD_RULES .* did you mean FENCELOCK_RULES\?")
 
     def test_the_tool_names_doubtful_arguments(self):
         _, self.env["FENCELOCK_ENDPOINTS"] = self.start(NODE)
@@ -241,7 +294,7 @@ class Certificates(Programs):
         self.call(TOOL, "cert", "node-1", "--host", "localhost, 127.0.0.1")
 
     def revoke(self):
-        self.assertIn("means seconds", self.call(TOOL, "cert", "former", "--valid", "3650").stderr)
+        self.call(TOOL, "cert", "former", "--valid", "1h")
         self.write("index", "")
         self.write("cnf", "[ca]\ndefault_ca = d\n[d]\ndatabase = index\ndefault_md = default\ndefault_crl_days = 9\n")
         ca = "openssl ca -config cnf -cert certs/ca.crt -keyfile certs/ca.key".split()
@@ -445,8 +498,13 @@ class Clients(Programs):
         self.write("client.conf", f"endpoints = 127.0.0.1:1\ncredential_file = secret\nendpoints =\n {self.endpoint}\n")
         self.assertRegex(self.call(*self.ls, "--endpoints", self.endpoint, code=64).stderr, "line 4.* is set twice")
 
-    def test_tool_and_library_together_name_a_misspelt_variable_once(self):
-        done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTAIL=self.secret, code=77)
+    def test_a_misspelt_variable_is_an_error_unless_its_setting_has_a_value(self):
+        done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTAIL=self.secret, code=64)
+        self.assertEqual(done.stderr.count("did you mean FENCELOCK_CREDENTIAL?"), 1)
+        self.call(*self.ls, "--endpoints", self.endpoint, ENDPOINT=self.endpoint, CREDENTIAL=self.secret)
+
+    def test_tool_and_library_together_name_a_variable_of_nodes_once(self):
+        done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTIALS="credentials", code=77)
         self.assertEqual(done.stderr.count("did you mean FENCELOCK_CREDENTIAL?"), 1)
         self.assertIn("client.conf is not read", done.stderr)
 
@@ -465,7 +523,7 @@ class Clients(Programs):
         self.call(*self.ls, ENDPOINTS=f"{down} grpc://{self.endpoint}/\n", CREDENTIAL=self.secret)
         done = self.call(TOOL, "ls", ENDPOINTS=f"https://{self.endpoint}", CREDENTIAL=self.secret, code=69)
         self.assertIn("does not use TLS", done.stderr)
-        done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTIAL=self.secret, SERVER_NAME="a")
+        done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTIAL=self.secret, SERVER_NAME="a", code=64)
         self.assertIn("does not turn on TLS", done.stderr)
 
 

@@ -209,7 +209,7 @@ class Wiped(unittest.TestCase):
             self.assertEqual(replacing.returncode, 0)
 
     def test_a_wiped_node_is_replaced_without_a_command(self):
-        with Bed(nodes=3, options=["--snapshot-every", "256", "--auto-replace", "1000"]) as bed:
+        with Bed(nodes=3, options=["--snapshot-every", "256", "--auto-replace", "1s"]) as bed:
             self.wipe_each(bed, lambda i: None)
 
     def test_a_removed_node_is_told_and_can_come_back_with_an_empty_directory(self):

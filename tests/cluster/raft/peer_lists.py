@@ -48,7 +48,7 @@ class Warnings(unittest.TestCase):
         await_grant(bed, self.enterContext(bed.gateway("--cluster-id", bed.lock(1).GetPlacement().cluster_id)).grpc)
 
     def test_a_list_that_stops_auto_replace_is_reported_before_and_after_the_loss(self):
-        bed = self.enterContext(ListedBed(3, options=["--auto-replace", "1000"]))
+        bed = self.enterContext(ListedBed(3, options=["--auto-replace", "1s"]))
         bed.replace(2)
         self.assertNotIn("`auto_replace`", bed.log(1))
         bed.replace(3)

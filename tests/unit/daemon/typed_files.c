@@ -159,7 +159,7 @@ static void write_daemon(struct typist *t)
     setting(t, "require_placement",
             one_to(t, 2) == 1 ? FORM(t, "yes", "True", "ON") : FORM(t, "no", "Off"), 0);
     list(t, "redis", FORM(t, "r?:6379", "r?", "redis://r?:6379"), one_to(t, 40));
-    setting(t, "auto_replace", FORM(t, "?500", "?500ms", "?.5s", "?s 500ms"), one_to(t, 999));
+    setting(t, "auto_replace", FORM(t, "?500 ms", "?500ms", "?.5s", "?s 500ms"), one_to(t, 999));
     setting(t, "snapshot_bytes", FORM(t, "?000000", "?MB", "?000 kB"), one_to(t, 999));
     setting(t, "log_level", FORM(t, "warn", "WARN"), 0);
 }

@@ -1,11 +1,15 @@
 package settings
 
 import (
+	"fmt"
 	"log"
 	"os"
 	"regexp"
 	"strings"
-	"sync"
+	"sync/atomic"
+
+	"github.com/fencelock/fencelock/clients/go/internal/backend"
+	"github.com/fencelock/fencelock/clients/go/internal/fault"
 )
 
 const prefix = "FENCELOCK_"
@@ -17,7 +21,10 @@ var (
 	// help to recognize a misnamed variable.
 	usualHead = regexp.MustCompile(`^(ACCESS|AUTH|CLIENT|DATA|SSL|TLS)_?`)
 	usualTail = regexp.MustCompile(`_?(ADDR|ADDRESS|BUNDLE|CERT|FILE|NAME|PATH|URL)$`)
-	warning   sync.Once
+	// nodeOption matches the variables that resemble settings of clients, but are right in a node's container, where
+	// clients run too. They only cause a warning.
+	nodeOption = regexp.MustCompile(`^FENCELOCK_(CREDENTIALS|TLS_CA|TLS_CERT|TLS_KEY)$`)
+	isChecked  atomic.Bool
 )
 
 // orVariable returns option, or the environment variable FENCELOCK_<name> if option is empty. In a set-user-ID or
@@ -29,16 +36,29 @@ func orVariable(option, name string) string {
 	return os.Getenv(prefix + name)
 }
 
-func warnOfTypos() {
-	warning.Do(func() {
-		for _, entry := range os.Environ() {
-			typed, _, _ := strings.Cut(entry, "=")
-			if meant := meantBy(typed); meant != "" && !isSet(meant) {
-				log.Printf("fencelock: the environment variable %s is not a client setting: did you mean %s?", typed,
-					prefix+meant)
-			}
+// checkVariables refuses a variable that is nearly the name of a setting that has no value otherwise. A program that
+// passes the setting itself may have read it from a variable of its own.
+func checkVariables(o backend.Options) error {
+	hasCredential := o.Credential+o.CredentialFile != ""
+	given := map[string]bool{"ENDPOINTS": o.Endpoints != "", "CREDENTIAL": hasCredential,
+		"CREDENTIAL_FILE": hasCredential, "CA": o.CA != "", "CERT": o.Cert != "", "KEY": o.Key != "",
+		"SERVER_NAME": o.ServerName != ""}
+	mayWarn := !isChecked.Swap(true)
+	for _, entry := range os.Environ() {
+		typed, _, _ := strings.Cut(entry, "=")
+		meant := meantBy(typed)
+		if meant == "" || given[meant] || isSet(meant) || orVariable("", typed[len(prefix):]) == "" {
+			continue
 		}
-	})
+		doubt := fmt.Sprintf("the environment variable %s is not a client setting: did you mean %s?", typed, prefix+meant)
+		if !nodeOption.MatchString(typed) {
+			return fault.NewInvalid("environment", "%s Rename or unset it", doubt)
+		}
+		if mayWarn {
+			log.Printf("fencelock: %s", doubt)
+		}
+	}
+	return nil
 }
 
 func isSet(name string) bool {
@@ -53,7 +73,9 @@ func meantBy(typed string) string {
 	typed = strings.ToUpper(typed[len(prefix):])
 	for _, name := range variables {
 		edits := 1
-		if len(name) >= 7 {
+		if len(typed) <= 2 { // CI is no misspelling of CA.
+			edits = 0
+		} else if len(name) >= 7 {
 			edits = 2
 		}
 		if isWithinEdits(typed, name, edits) || usualHead.ReplaceAllString(typed, "") == name ||

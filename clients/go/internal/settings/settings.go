@@ -30,7 +30,9 @@ type Settings struct {
 
 // Read builds the Settings from the options and the environment. If an option is invalid, the error names it.
 func Read(o backend.Options) (_ *Settings, err error) {
-	warnOfTypos()
+	if err = checkVariables(o); err != nil {
+		return nil, err
+	}
 	s := &Settings{Timeout: 5 * time.Second, BackgroundRelease: o.BackgroundRelease}
 	if o.Timeout > 0 {
 		s.Timeout = clock.Min(o.Timeout, math.MaxUint32*time.Millisecond)
