@@ -279,6 +279,71 @@ const struct fl_access_rule *fl_rules_at(const struct fl_rules *rules, size_t i)
     return &rules->rules[i];
 }
 
+/* --- Edits --- */
+
+/* Takes the buffer, which has valid rules. Unlike a file, it may have none, or very many. */
+static struct fl_rules *rules_take(uint64_t serial, struct fl_buf *bytes)
+{
+    struct fl_rules *rules = fl_xcalloc(1, sizeof *rules);
+
+    rules->serial = serial;
+    if (bytes->len != 0 && read_rules(fl_buf_str(bytes), rules) == FL_OK)
+        settle(rules, bytes->len);
+    fl_buf_deinit(bytes);
+    return rules;
+}
+
+struct fl_rules *fl_rules_removed(const struct fl_rules *earlier, const struct fl_rules *before,
+                                  const struct fl_rules *after)
+{
+    struct fl_buf bytes = FL_BUF_INIT;
+
+    for (size_t i = 0; i < fl_rules_count(earlier); i++)
+        if (!fl_rules_contain(after, &earlier->rules[i]))
+            fl_access_rule_put(&bytes, &earlier->rules[i]);
+    for (size_t i = 0; i < before->n; i++)
+        if (!fl_rules_contain(after, &before->rules[i]))
+            fl_access_rule_put(&bytes, &before->rules[i]);
+    return rules_take(after->serial, &bytes);
+}
+
+static bool covers_identities(const struct fl_access_rule *wide, const struct fl_access_rule *rule)
+{
+    if (!wide->is_who_prefix)
+        return !rule->is_who_prefix && fl_str_equal(wide->who, rule->who);
+    return (rule->is_who_prefix || rule->who.len != 0) && fl_str_has_prefix(rule->who, wide->who);
+}
+
+/* Appends a rule for what both rules allow, if there is any such thing. */
+static void put_overlap(struct fl_buf *bytes, const struct fl_access_rule *a,
+                        const struct fl_access_rule *b)
+{
+    struct fl_access_rule both = covers_identities(a, b) ? *b : *a;
+
+    both.rights = a->rights & b->rights;
+    both.prefix = a->prefix.len > b->prefix.len ? a->prefix : b->prefix;
+    if (both.rights != 0 && (covers_identities(a, b) || covers_identities(b, a)) &&
+        fl_str_has_prefix(both.prefix, a->prefix) && fl_str_has_prefix(both.prefix, b->prefix))
+        fl_access_rule_put(bytes, &both);
+}
+
+struct fl_rules *fl_rules_withdraw(const struct fl_rules *present, const struct fl_rules *removed,
+                                   const struct fl_rules *file)
+{
+    struct fl_rules *added = fl_rules_removed(NULL, file, present);
+    struct fl_buf bytes = FL_BUF_INIT;
+
+    for (const struct fl_access_rule *at = present->rules; at < present->rules + present->n; at++) {
+        if (!fl_rules_contain(removed, at))
+            fl_access_rule_put(&bytes, at);
+        else
+            for (size_t i = 0; i < added->n; i++)
+                put_overlap(&bytes, at, &added->rules[i]);
+    }
+    fl_rules_free(added);
+    return rules_take(present->serial, &bytes);
+}
+
 /* --- Authorizing --- */
 
 /* An unauthenticated client matches no prefix. */

@@ -403,6 +403,8 @@ static void replace_tls(const struct fl_certificates *c, int use, struct fl_tls 
 
 void fl_certificates_apply(struct fl_certificates *c, struct fl_settings *settings)
 {
+    if (!settings->has_tls_files)
+        return;
     fl_settings_unref(c->reloaded);
     c->reloaded = fl_settings_ref(settings);
     replace_tls(c, CLIENTS, settings->tls_clients, "clients");

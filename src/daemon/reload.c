@@ -86,22 +86,22 @@ static bool has_text_grown(const struct fl_reload *reload)
 static void load(struct fl_reload *reload)
 {
     struct fl_reload_look *look = &reload->look;
-    int r;
+    unsigned failed_parts;
 
     free_texts(reload->sources, look->texts);
     look->texts = read_texts(reload->sources);
     fl_settings_unref(look->attempt);
-    r = fl_settings_load(reload->sources, &look->attempt, look->why);
+    look->attempt = fl_settings_reload(reload->sources, reload->now);
     if (stamp_of_all(reload) != look->seen)
         return; /* a file has changed meanwhile, or is newly named: wait again */
-    if (r == FL_OK) {
-        look->result = FL_RELOAD_LOADED;
+    failed_parts = fl_settings_failed_parts(look->attempt);
+    /* A retry that fails in the same way is silent. */
+    look->has_news = look->is_due || failed_parts != look->failed_parts;
+    if (look->has_news)
         fl_changes_log(reload->now, look->attempt);
-    } else {
-        look->result = look->is_due ? FL_RELOAD_FAILED : FL_RELOAD_NOTHING; /* retries are silent */
+    if (failed_parts != 0)
         look->load_ms = fl_monotonic_us() / 1000 + RETRY_MS;
-    }
-    look->has_failed = r < 0;
+    look->failed_parts = failed_parts;
     look->is_due = false;
 }
 
@@ -112,14 +112,14 @@ static void look_at_files(uv_work_t *work)
     uint64_t access_stamp = fl_settings_stamp_access(&look->attempt->options);
     uint64_t stamp = stamp_of_all(reload), now_ms = fl_monotonic_us() / 1000;
 
-    look->result = FL_RELOAD_NOTHING;
+    look->has_news = false;
     look->is_due |= access_stamp != look->attempt->access_stamp;
     if (stamp != look->seen) {
         look->seen = stamp;
         look->load_ms = now_ms + QUIET_MS;
-        look->is_due |= look->has_failed || (look->texts != NULL && has_text_grown(reload));
+        look->is_due |= look->failed_parts != 0 || (look->texts != NULL && has_text_grown(reload));
     }
-    if ((look->is_due || look->has_failed) && now_ms >= look->load_ms)
+    if ((look->is_due || look->failed_parts != 0) && now_ms >= look->load_ms)
         load(reload);
 }
 
@@ -134,6 +134,23 @@ static void log_change(const struct fl_option_change *change)
         fl_info("daemon", "%s changed from %s to %s", change->name, change->before, change->after);
 }
 
+static void log_failures(const struct fl_settings *settings)
+{
+    static const char *const names[FL_SETTINGS_PARTS] = {
+        [FL_SETTINGS_OPTIONS] = "options",
+        [FL_SETTINGS_TLS] = "TLS files",
+        [FL_SETTINGS_CREDENTIALS] = "credentials",
+        [FL_SETTINGS_RULES] = "rules",
+    };
+
+    for (unsigned part = 0; part < FL_SETTINGS_PARTS; part++)
+        if (settings->errors[part][0] != '\0')
+            fl_error("daemon", "cannot reload the settings, keeping the old %s: %s", names[part],
+                     settings->errors[part]);
+    if (settings->errors[FL_SETTINGS_CREDENTIALS][0] != '\0' && settings->credentials != NULL)
+        fl_warn("daemon", "removed credentials stay valid until you correct the credentials file");
+}
+
 /* Takes `next`. */
 static void apply(struct fl_reload *reload, struct fl_settings *next)
 {
@@ -143,15 +160,10 @@ static void apply(struct fl_reload *reload, struct fl_settings *next)
     reload->now = next;
     reload->apply(reload->ctx, reload->now);
     fl_settings_warn(reload->now);
-    fl_info("daemon", "reloaded the settings: %u options changed", n_changes);
-}
-
-static void log_failure(const struct fl_reload *reload)
-{
-    fl_settings_log_warnings(reload->look.attempt);
-    fl_error("daemon", "cannot reload the settings, keeping the old ones: %s", reload->look.why);
-    if (reload->now->credentials != NULL)
-        fl_warn("daemon", "removed credentials stay valid until you correct this error");
+    if (fl_settings_failed_parts(next) != 0)
+        log_failures(next);
+    else
+        fl_info("daemon", "reloaded the settings: %u options changed", n_changes);
 }
 
 static void release(struct fl_reload *reload)
@@ -172,12 +184,10 @@ static void on_looked(uv_work_t *work, int status)
         release(reload);
         return;
     }
-    reload->unapplied->has[FL_UNAPPLIED_SETTINGS] = look->has_failed;
-    if (look->result == FL_RELOAD_LOADED)
+    reload->unapplied->has[FL_UNAPPLIED_SETTINGS] = look->failed_parts != 0;
+    if (look->has_news)
         apply(reload, fl_settings_ref(look->attempt));
-    if (look->result == FL_RELOAD_FAILED)
-        log_failure(reload);
-    if (look->result != FL_RELOAD_NOTHING && !reload->has_signal)
+    if (look->has_news && !reload->has_signal)
         fl_notify("READY=1"); /* with the old or the new settings */
 }
 

@@ -1,8 +1,8 @@
 /* Reloads the settings on SIGHUP, and when the credentials or rules file changes. It first waits
  * until no file of the settings has changed for a second, because another program may be writing
- * it. Reads outside the event loop, because a disk may hang. Logs what changed. After an error, the
- * old settings stay in use, and it retries until it succeeds. If a configuration file grows
- * after a reload, its writer had only paused: it is read again. */
+ * it. Reads outside the event loop, because a disk may hang. Logs what changed. A part with an
+ * error keeps its old version (settings.h), and it retries until it succeeds. If a configuration
+ * file grows after a reload, its writer had only paused: it is read again. */
 #ifndef FL_DAEMON_RELOAD_H
 #define FL_DAEMON_RELOAD_H
 
@@ -29,12 +29,11 @@ struct fl_reload {
     struct fl_reload_look {
         bool is_due;
         struct fl_settings *attempt; /* a reference: the last that were read, even if invalid */
-        bool has_failed;             /* the last reload */
+        unsigned failed_parts;       /* of the last reload */
         uint64_t seen;               /* the stamp of all files */
         uint64_t load_ms;            /* the earliest time for the next attempt */
         struct fl_buf *texts; /* by argument: the configuration files at the last reload; or NULL */
-        enum { FL_RELOAD_NOTHING, FL_RELOAD_LOADED, FL_RELOAD_FAILED } result;
-        char why[512]; /* FAILED */
+        bool has_news;        /* `attempt` must be applied */
     } look;
 };
 

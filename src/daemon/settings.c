@@ -15,7 +15,7 @@
 #include "net/address.h"
 #include "recovery/durability.h"
 
-#define WHY_BYTES 512
+#define WHY_BYTES FL_SETTINGS_WHY_BYTES
 /* 100,000 credentials need half of this. */
 #define FILE_BYTES_MAX (32u * 1024 * 1024)
 
@@ -103,6 +103,27 @@ static int load_certificates(struct fl_settings *settings, char *why)
     return r == FL_OK ? fl_tls_new(&files, &settings->tls_clients, why) : r;
 }
 
+static void free_tls(struct fl_settings *settings)
+{
+    fl_tls_free(settings->tls_clients);
+    fl_tls_free(settings->tls_peers);
+    fl_tls_free(settings->tls_redis);
+    settings->tls_clients = settings->tls_peers = settings->tls_redis = NULL;
+}
+
+/* The TLS files are one group, because a certificate, its key and its CA must fit together. */
+static int load_tls(struct fl_settings *settings, char *why)
+{
+    int r = load_certificates(settings, why);
+
+    if (r == FL_OK)
+        r = load_redis_certificates(settings, why);
+    if (r < 0)
+        free_tls(settings);
+    settings->has_tls_files = r == FL_OK;
+    return r;
+}
+
 /* --- All settings --- */
 
 void fl_settings_log_warnings(const struct fl_settings *settings)
@@ -118,26 +139,87 @@ uint64_t fl_settings_stamp_access(const struct fl_options *options)
     return fl_file_stamp(fl_file_stamp(0, options->credentials), options->rules);
 }
 
-int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
-                     char *why)
+static struct fl_settings *settings_new(void)
 {
     struct fl_settings *settings = fl_xcalloc(1, sizeof *settings);
-    int r;
 
     atomic_init(&settings->n_refs, 1);
     fl_options_init(&settings->options);
-    r = fl_options_read(&settings->options, sources, why);
+    return settings;
+}
+
+int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
+                     char *why)
+{
+    struct fl_settings *settings = settings_new();
+    int r = fl_options_read(&settings->options, sources, why);
+
     settings->access_stamp = fl_settings_stamp_access(&settings->options);
     if (r == FL_OK)
-        r = load_certificates(settings, why);
-    if (r == FL_OK)
-        r = load_redis_certificates(settings, why);
+        r = load_tls(settings, why);
     if (r == FL_OK)
         r = load_file(settings, settings->options.credentials, parse_credentials, why);
     if (r == FL_OK)
         r = load_file(settings, settings->options.rules, parse_rules, why);
     *ret_settings = settings;
     return r;
+}
+
+/* Notes that a part has failed. It refers to the part's owner rather than to `now`, so that a
+ * lasting error does not keep every version of the other parts in memory. */
+static void borrow_part(struct fl_settings *settings, struct fl_settings *now,
+                        enum fl_settings_part part, const char *why)
+{
+    snprintf(settings->errors[part], WHY_BYTES, "%s", why);
+    settings->lenders[part] =
+        fl_settings_ref(now->lenders[part] != NULL ? now->lenders[part] : now);
+}
+
+/* The warnings remain our own. */
+static void borrow_options(struct fl_settings *settings, struct fl_settings *now, const char *why)
+{
+    struct fl_warnings warnings = settings->options.warnings;
+
+    settings->options.warnings = (struct fl_warnings){0};
+    fl_options_deinit(&settings->options);
+    settings->options = now->options;
+    settings->options.warnings = warnings;
+    borrow_part(settings, now, FL_SETTINGS_OPTIONS, why);
+}
+
+struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
+                                       struct fl_settings *now)
+{
+    struct fl_settings *settings = settings_new();
+    const struct fl_options *o = &settings->options;
+    char why[WHY_BYTES];
+
+    if (fl_options_read(&settings->options, sources, why) < 0)
+        borrow_options(settings, now, why);
+    settings->access_stamp = fl_settings_stamp_access(o);
+    if (load_tls(settings, why) < 0)
+        snprintf(settings->errors[FL_SETTINGS_TLS], WHY_BYTES, "%s", why);
+    if (load_file(settings, o->credentials, parse_credentials, why) < 0) {
+        borrow_part(settings, now, FL_SETTINGS_CREDENTIALS, why);
+        settings->credentials = now->credentials;
+        /* The first rules must wait for the first credentials, or they would refuse everybody. */
+        if (now->credentials == NULL && now->rules == NULL)
+            return settings;
+    }
+    if (load_file(settings, o->rules, parse_rules, why) < 0) {
+        borrow_part(settings, now, FL_SETTINGS_RULES, why);
+        settings->rules = now->rules;
+    }
+    return settings;
+}
+
+unsigned fl_settings_failed_parts(const struct fl_settings *settings)
+{
+    unsigned parts = 0;
+
+    for (unsigned part = 0; part < FL_SETTINGS_PARTS; part++)
+        parts |= (unsigned)(settings->errors[part][0] != '\0') << part;
+    return parts;
 }
 
 static bool is_reachable(const char *address)
@@ -276,11 +358,16 @@ void fl_settings_unref(struct fl_settings *settings)
 {
     if (settings == NULL || atomic_fetch_sub(&settings->n_refs, 1) > 1)
         return;
-    fl_credentials_free(settings->credentials);
-    fl_rules_free(settings->rules);
-    fl_options_deinit(&settings->options);
-    fl_tls_free(settings->tls_clients);
-    fl_tls_free(settings->tls_peers);
-    fl_tls_free(settings->tls_redis);
+    if (settings->lenders[FL_SETTINGS_CREDENTIALS] == NULL)
+        fl_credentials_free(settings->credentials);
+    if (settings->lenders[FL_SETTINGS_RULES] == NULL)
+        fl_rules_free(settings->rules);
+    if (settings->lenders[FL_SETTINGS_OPTIONS] == NULL)
+        fl_options_deinit(&settings->options);
+    else
+        fl_warnings_deinit(&settings->options.warnings);
+    free_tls(settings);
+    for (unsigned part = 0; part < FL_SETTINGS_PARTS; part++)
+        fl_settings_unref(settings->lenders[part]);
     free(settings);
 }

@@ -2,7 +2,8 @@
  * can share it; each keeps a reference.
  *
  * Loaded at the start, by --check-config, and again on SIGHUP (reload.h). Do everything that can
- * fail in fl_settings_load(): a reload that fails there changes nothing. */
+ * fail while loading. A reload keeps the old version of each part that fails, so that a mistake in
+ * one file does not keep a secret valid that was deleted from another. */
 #ifndef FL_DAEMON_SETTINGS_H
 #define FL_DAEMON_SETTINGS_H
 
@@ -13,12 +14,28 @@
 #include "gateway/credentials.h"
 #include "net/tls/tls.h"
 
+enum fl_settings_part {
+    FL_SETTINGS_OPTIONS,
+    FL_SETTINGS_TLS,
+    FL_SETTINGS_CREDENTIALS,
+    FL_SETTINGS_RULES,
+    FL_SETTINGS_PARTS
+};
+
+#define FL_SETTINGS_WHY_BYTES 512
+
 struct fl_settings {
     struct fl_options options;
     struct fl_tls *tls_clients, *tls_peers, *tls_redis; /* NULL: without TLS */
     struct fl_credentials *credentials;                 /* NULL: no such file */
     struct fl_rules *rules;                             /* NULL: no such file */
     uint64_t access_stamp; /* of these two files, before they were read */
+
+    /* After a reload, by part. `errors` has the cause, or is empty. `lenders` has a reference to
+     * the earlier settings that own the part, or NULL. */
+    char errors[FL_SETTINGS_PARTS][FL_SETTINGS_WHY_BYTES];
+    struct fl_settings *lenders[FL_SETTINGS_PARTS];
+    bool has_tls_files; /* false: the TLS fields are NULL, and the files in use must stay */
     atomic_uint n_refs;
 };
 
@@ -26,7 +43,13 @@ struct fl_settings {
  * up to the error: unref it in both cases. Any thread; may block on a disk. */
 int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
                      char *why);
-/* After a failure: logs the doubtful input, because a misspelt variable may be the cause. */
+/* Returns new settings, in which each part that fails is the one of `now`. Any thread; may block.
+ */
+struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
+                                       struct fl_settings *now);
+/* A bit for each part that has an error. */
+unsigned fl_settings_failed_parts(const struct fl_settings *settings);
+/* After a failure: logs the doubtful input, which may be the cause. */
 void fl_settings_log_warnings(const struct fl_settings *settings);
 /* The stamp (base/file.h) of the files of credentials and rules. */
 uint64_t fl_settings_stamp_access(const struct fl_options *options);

@@ -509,8 +509,7 @@ class Clients(Programs):
         self.assertIn("client.conf is not read", done.stderr)
 
     def test_a_reload_says_which_access_stays(self):
-        self.write("conf", NODE + "mistake\n")
-        self.write("credentials", "# none\n")
+        self.write("credentials", "mistake\n")
         self.await_log("removed credentials stay valid")
         self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTIAL=self.secret)
         self.write("conf", NODE)
