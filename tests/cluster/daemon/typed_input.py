@@ -109,7 +109,8 @@ class Options(Programs):
         folder = self.dir / "fencelock"
         folder.mkdir()
         ordinary = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] * (os.geteuid() == 0)
-        ls = [*ordinary, "env", "FENCELOCK_CLIENT_CONFIG=", f"XDG_CONFIG_HOME={self.dir}", TOOL, "ls", "--timeout=100ms"]
+        ls = [*ordinary, "env", "FENCELOCK_CLIENT_CONFIG=", f"XDG_CONFIG_HOME={self.dir}",
+              TOOL, "ls", "--timeout=100ms"]
         (folder / "client.conf").symlink_to("missing")
         self.assertIn("client.conf: No such file", self.call(*ls, code=64).stderr)
         self.write("fencelock/missing", f"endpoints = {free_address()}\n")

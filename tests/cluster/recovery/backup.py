@@ -215,7 +215,7 @@ class Backups(unittest.TestCase):
         with Bed(nodes=1) as bed:
             path = pathlib.Path(bed.dir, "a.flb")
             unfinished = path.with_name(path.name + ".part")
-            unfinished.write_bytes(b"x" * 100_000)
+            unfinished.write_bytes(b"FLBACKUP".ljust(100_000, b"x"))
             with unfinished.open() as first:
                 fcntl.flock(first, fcntl.LOCK_EX)
                 done = bed.tool("backup", path, "--endpoints", bed.endpoints(), check=False)

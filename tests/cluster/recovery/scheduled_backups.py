@@ -226,8 +226,8 @@ class Causes(unittest.TestCase):
     def test_settings_that_the_service_may_not_read_are_named(self):
         script = f"""mount -t tmpfs none /etc; mkdir -m 700 /etc/fencelock; exec 3<{TOOL}
                      exec setpriv --reuid 65534 /proc/self/fd/3 backup /tmp --keep 1 --timeout 100ms"""
-        done = run("unshare", "--mount", "--net", "sh", "-ec", script, code=69, env={"PATH": os.environ["PATH"]})
-        self.assertIn("cannot read /etc/fencelock/client.conf: permission denied", done.stderr)
+        done = run("unshare", "--mount", "--net", "sh", "-ec", script, code=64, env={"PATH": os.environ["PATH"]})
+        self.assertIn("cannot read /etc/fencelock/client.conf: Permission denied", done.stderr)
 
     @unittest.skipUnless(shutil.which("systemd-analyze"), "needs systemd")
     def test_the_errors_of_each_service_reach_the_journal(self):

@@ -87,13 +87,16 @@ class ForeignFiles(Case):
 
     def test_no_command_changes_a_file_that_it_did_not_write(self):
         directory = self.directory_after("fencelock acquire busy --lease 1h --hold-session other")
-        for command, name in (("acquire free --hold-session mine", "mine"), ("acquire busy --hold-session mine", "mine"),
-                              ("acquire free --lease 1m --hold-session mine", "mine"), ("release mine", "mine"),
-                              ("backup mine", "mine"), ("backup new", "new.part"), ("credential a --add mine", "mine")):
+        # A comment, what a power cut leaves, and the record of a lock.
+        accepted = (("credential a --add mine", self.CONTENTS[1]), ("backup new", self.CONTENTS[5]),
+                    ("release mine", self.CONTENTS[4]))
+        for command in ("acquire free --hold-session mine", "acquire busy --hold-session mine", "release mine",
+                        "acquire free --lease 1m --hold-session mine", "backup mine", "backup new",
+                        "credential a --add mine"):
+            name = "new.part" if command == "backup new" else "mine"
             for content in self.CONTENTS:
-                if (command, content) in (("credential a --add mine", self.CONTENTS[1]), ("backup new", self.CONTENTS[5]),
-                                          ("release mine", self.CONTENTS[4])):
-                    continue  # a comment, what a power cut leaves, and a record of a lock
+                if (command, content) in accepted:
+                    continue
                 with self.subTest(command, content=content[:40]):
                     path = pathlib.Path(directory, name)
                     path.write_bytes(content)
