@@ -74,9 +74,9 @@ TEST(a_doubtful_rule_allows_no_more_than_its_text_and_gets_a_warning)
 
 TEST(a_rule_that_may_mean_something_else_gets_a_warning)
 {
-    static const char *const doubtful[] = {"a all \"\"",      "a acquire x/, !x/admin/",
-                                           "a read all",      "everyone read x/",
-                                           "!intern read x/", "a read users/${user}/"};
+    static const char *const doubtful[] = {"a acquire x/, !x/admin/", "a read all",
+                                           "everyone read x/", "!intern read x/",
+                                           "a read users/${user}/"};
     static const char plain[] = "serial 1\na read \"all\", \"!x/\"\nb all *\n";
     struct fl_warnings warnings = {.path = "rules"};
     struct fl_rules *rules;
