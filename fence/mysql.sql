@@ -18,9 +18,9 @@
 -- nothing. Both also change the row: Galera and Group Replication do not share locks between
 -- servers, but of two transactions that change one row they commit only one.
 --
--- At REPEATABLE READ, a transaction sees the database as of its first plain SELECT. So claim or
--- check before any SELECT: otherwise you may not see what the previous holder committed. Where that
--- is not certain, use fencelock_join(), which fails in that case.
+-- At REPEATABLE READ, a transaction sees the database as of its first plain SELECT, claim or check.
+-- If that snapshot lacks what the previous holder committed, a claim or check raises SQLSTATE 40001,
+-- error 32007: ROLLBACK, and repeat the transaction.
 --
 -- An equal token is accepted: one holder may write twice. A lower one raises SQLSTATE 45000, error
 -- 32001, and changes nothing: ROLLBACK, and acquire the lock again.
@@ -222,18 +222,72 @@ BEGIN
     END IF;
 END //
 
+-- Fails if the transaction's snapshot lacks the last transaction of a holder. Each of those changes
+-- `checks`, and only a locking read is current: `latest` comes from one, and is NULL without a row.
+-- The plain read takes the snapshot if there is none yet, so lock all rows before calling this.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_snapshot */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_snapshot(
+    the_key VARBINARY(512), latest BIGINT UNSIGNED) SQL SECURITY DEFINER
+BEGIN
+    DECLARE visible BIGINT UNSIGNED;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+    DECLARE EXIT HANDLER FOR 1305 BEGIN END;
+
+    IF latest IS NOT NULL THEN
+        SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_key;
+    END IF;
+    IF NOT latest <=> visible THEN
+        SAVEPOINT fencelock_probe; -- autocommit keeps no savepoint, and no snapshot either
+        RELEASE SAVEPOINT fencelock_probe;
+        CALL fencelock_refuse_snapshot();
+    END IF;
+END //
+
+-- Fails if a slot of the resource has a higher token. Sees only the permits in the snapshot, because
+-- a locking read would block the first claims of other resources.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_refuse_after_permit */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_refuse_after_permit(
+    the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE seen BIGINT;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+
+    -- At SERIALIZABLE, a scan locks the row at which it stops. Backwards, that is the resource's own.
+    SELECT token INTO seen FROM fencelock_fence FORCE INDEX (PRIMARY)
+        WHERE resource >= CONCAT(the_key, X'1F30') AND resource < CONCAT(the_key, X'1F3A') AND token > own_token
+        ORDER BY resource DESC LIMIT 1;
+    IF seen IS NOT NULL THEN
+        CALL fencelock_refuse(own_token, seen);
+    END IF;
+END //
+
+-- Locks the row, but does not change it: a transaction sees a row that it has changed, whatever its
+-- snapshot, so fencelock_check_snapshot() would pass.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_lock_row */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_lock_row(
+    the_key VARBINARY(512), new_token BIGINT, OUT latest BIGINT UNSIGNED) SQL SECURITY DEFINER
+BEGIN
+    DECLARE seen BIGINT;
+    DECLARE EXIT HANDLER FOR 1020 BEGIN
+        CALL fencelock_refuse_if_stale(the_key, new_token);
+        CALL fencelock_refuse_snapshot();
+    END;
+
+    -- One statement inserts the row or locks it. It waits for a concurrent insert of the same row.
+    INSERT INTO fencelock_fence (resource, token) VALUES (the_key, new_token)
+        ON DUPLICATE KEY UPDATE checks = checks;
+    SELECT token, checks INTO seen, latest FROM fencelock_fence WHERE resource = the_key FOR UPDATE;
+    IF seen > new_token THEN
+        CALL fencelock_refuse(new_token, seen);
+    END IF;
+END //
+
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_row */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_row(
     the_key VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
 BEGIN
     DECLARE seen BIGINT;
-    DECLARE EXIT HANDLER FOR 1020 BEGIN
-        CALL fencelock_refuse_if_stale(the_key, new_token);
-        RESIGNAL;
-    END;
 
-    -- One statement inserts the row, or locks and updates it. It waits for a concurrent insert of
-    -- the same row.
     INSERT INTO fencelock_fence (resource, token) VALUES (the_key, new_token)
         ON DUPLICATE KEY UPDATE
             checks = checks + (token <= new_token),
@@ -245,18 +299,28 @@ BEGIN
     END IF;
 END //
 
--- Stores `new_token` for the resource, or fails if a higher token has been seen.
+-- Stores `new_token` for the resource. Fails if a higher token has been seen, or if the transaction's
+-- snapshot is outdated.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
     the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
 BEGIN
     DECLARE the_alias BLOB;
+    DECLARE latest, latest_of_alias BIGINT UNSIGNED;
 
     IF the_resource IS NULL OR new_token IS NULL OR new_token <= 0 THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
             MESSAGE_TEXT = 'fencelock: a claim needs a resource and a token above 0';
     END IF;
     CALL fencelock_alias(the_resource, the_alias);
+    CALL fencelock_lock_row(the_resource, new_token, latest);
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_lock_row(the_alias, new_token, latest_of_alias);
+        CALL fencelock_check_snapshot(the_alias, latest_of_alias);
+        CALL fencelock_refuse_after_permit(the_alias, new_token);
+    END IF;
+    CALL fencelock_check_snapshot(the_resource, latest);
+    CALL fencelock_refuse_after_permit(the_resource, new_token);
     CALL fencelock_claim_row(the_resource, new_token);
     IF the_alias IS NOT NULL THEN
         CALL fencelock_claim_row(the_alias, new_token);
@@ -288,17 +352,20 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
     the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
     DECLARE the_alias BLOB;
-    DECLARE seen BIGINT;
+    DECLARE seen, visible BIGINT;
+    DECLARE latest BIGINT UNSIGNED;
+    DECLARE the_key VARBINARY(512) DEFAULT the_resource;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
         CALL fencelock_refuse_if_stale(the_resource, own_token);
-        RESIGNAL;
+        CALL fencelock_refuse_snapshot();
     END;
 
     CALL fencelock_alias(the_resource, the_alias);
-    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
+    SELECT token, checks INTO seen, latest FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
     IF the_alias IS NOT NULL AND IFNULL(seen, 0) < own_token THEN -- claimed on another connection?
-        SELECT token INTO seen FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
+        SET the_key = the_alias;
+        SELECT token, checks INTO seen, latest FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
     END IF;
     IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
@@ -307,8 +374,15 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32002,
             MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
     END IF;
+    -- A snapshot that has this holder's claim also has all that earlier holders committed.
+    SELECT token INTO visible FROM fencelock_fence WHERE resource = the_key;
+    IF NOT visible <=> own_token THEN
+        CALL fencelock_check_snapshot(the_key, latest);
+    END IF;
+    CALL fencelock_refuse_after_permit(the_resource, own_token);
     UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_resource;
     IF the_alias IS NOT NULL THEN
+        CALL fencelock_refuse_after_permit(the_alias, own_token);
         CALL fencelock_claim_row(the_alias, own_token);
     END IF;
     CALL fencelock_warn_of_autocommit();
@@ -337,19 +411,19 @@ BEGIN
     END IF;
 END //
 
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_share_row */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_share_row(
-    the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_lock_row_shared */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_lock_row_shared(
+    the_key VARBINARY(512), own_token BIGINT, OUT latest BIGINT UNSIGNED) SQL SECURITY DEFINER
 BEGIN
     DECLARE seen BIGINT;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
         CALL fencelock_refuse_if_stale(the_key, own_token);
-        RESIGNAL;
+        CALL fencelock_refuse_snapshot();
     END;
 
     SAVEPOINT fencelock_reader;
-    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_key LOCK IN SHARE MODE;
+    SELECT token, checks INTO seen, latest FROM fencelock_fence WHERE resource = the_key LOCK IN SHARE MODE;
     -- Without a row, InnoDB has locked the gap, where first claims of other resources insert theirs.
     -- The rollback frees the gap if the transaction used no table before. A plain SELECT would lock
     -- no gap, but it would miss a claim that is not in its snapshot.
@@ -364,13 +438,13 @@ BEGIN
     END IF;
 END //
 
--- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
--- claims nothing. If the resource was claimed before, new claims wait until this transaction ends.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
-    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+-- The shared check of a resource. For a permit, it also claims the row `slot_key`, which is otherwise NULL.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_share */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_share(
+    the_resource VARBINARY(512), own_token BIGINT, slot_key VARBINARY(512)) SQL SECURITY DEFINER
 BEGIN
     DECLARE the_alias BLOB;
+    DECLARE latest, latest_of_alias BIGINT UNSIGNED;
 
     IF the_resource IS NULL OR own_token IS NULL OR own_token <= 0 THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
@@ -378,10 +452,25 @@ BEGIN
     END IF;
     CALL fencelock_require_one_server();
     CALL fencelock_alias(the_resource, the_alias);
-    CALL fencelock_share_row(the_resource, own_token);
+    CALL fencelock_lock_row_shared(the_resource, own_token, latest);
     IF the_alias IS NOT NULL THEN
-        CALL fencelock_share_row(the_alias, own_token);
+        CALL fencelock_lock_row_shared(the_alias, own_token, latest_of_alias);
     END IF;
+    IF slot_key IS NOT NULL THEN
+        CALL fencelock_claim(slot_key, own_token);
+    END IF;
+    CALL fencelock_check_snapshot(the_resource, latest);
+    CALL fencelock_check_snapshot(the_alias, latest_of_alias);
+END //
+
+-- For shared locks, where each holder has its own token: fails if a higher token was claimed or the
+-- snapshot is outdated, and claims nothing. If the resource was claimed before, new claims wait until
+-- this transaction ends.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
+    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    CALL fencelock_share(the_resource, own_token, NULL);
     CALL fencelock_warn_of_autocommit();
 END //
 
@@ -397,51 +486,24 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
             MESSAGE_TEXT = 'fencelock: the claim of a slot needs a resource of at most 505 bytes and a slot from 0';
     END IF;
-    CALL fencelock_check_shared(the_resource, new_token);
-    CALL fencelock_claim(the_key, new_token);
+    CALL fencelock_share(the_resource, new_token, the_key);
 END //
 
--- A claim or shared check in a transaction that may have read. Fails if its snapshot lacks the last
--- transaction of a holder. Each of those changes `checks`, and only a locking read is current.
+-- A claim or a shared check. The packages call it in a transaction that may have read, because it
+-- checks the snapshot in every version of this kit.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_join */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_join(
     the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
 BEGIN
-    DECLARE latest, visible BIGINT UNSIGNED;
-    DECLARE seen BIGINT;
-    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
-    DECLARE EXIT HANDLER FOR 1020 BEGIN
-        CALL fencelock_refuse_if_stale(the_resource, own_token);
-        CALL fencelock_refuse_snapshot();
-    END;
-
     IF is_shared THEN
         CALL fencelock_check_shared(the_resource, own_token);
-    ELSEIF the_resource IS NOT NULL AND own_token > 0 THEN -- locks the row, and leaves its version
-        INSERT INTO fencelock_fence (resource, token) VALUES (the_resource, own_token)
-            ON DUPLICATE KEY UPDATE checks = checks;
-    END IF;
-    SAVEPOINT fencelock_reader;
-    SELECT checks, token INTO latest, seen FROM fencelock_fence WHERE resource = the_resource LOCK IN SHARE MODE;
-    IF latest IS NULL THEN
-        BEGIN -- frees the gap, as in fencelock_share_row()
-            DECLARE CONTINUE HANDLER FOR 1305 BEGIN END;
-            ROLLBACK TO SAVEPOINT fencelock_reader;
-        END;
     ELSE
-        SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_resource;
-    END IF;
-    -- Before the claim: a transaction sees a row that it has changed, so a second call would pass.
-    IF NOT latest <=> visible THEN
-        IF seen > own_token THEN
-            CALL fencelock_refuse(own_token, seen);
-        END IF;
-        CALL fencelock_refuse_snapshot();
-    END IF;
-    IF is_shared IS NOT TRUE THEN
         CALL fencelock_claim(the_resource, own_token);
     END IF;
 END //
+
+-- Earlier versions of this kit have it.
+DROP PROCEDURE IF EXISTS fencelock_share_row //
 
 -- Fails outside a transaction. For drivers that prepare each statement: MySQL cannot prepare
 -- SAVEPOINT, with which the packages otherwise find that out.

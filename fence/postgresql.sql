@@ -210,9 +210,59 @@ BEGIN
 END
 $$;
 
+-- A resource that was never claimed has no row that its readers could lock. They share this advisory
+-- lock instead, and the first claim waits for it. A row of their own would make readers and permits
+-- wait for the transaction that inserts it.
+CREATE OR REPLACE FUNCTION fencelock.readers_lock(resource text) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT hashtextextended(resource COLLATE "C", 7378424937698845547)
+$$;
+
+-- Waits for those readers, and keeps no lock: the server has room for only a few thousand.
+CREATE OR REPLACE FUNCTION fencelock.await_readers(resource text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM pg_advisory_xact_lock(fencelock.readers_lock(resource));
+    RAISE SQLSTATE 'FL000';
+EXCEPTION WHEN SQLSTATE 'FL000' THEN -- the rollback of this block releases the lock
+END
+$$;
+
+-- Makes the resource's first claim wait for this transaction. Returns false if it is too late for that.
+CREATE OR REPLACE FUNCTION fencelock.delay_first_claim(resource text) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+    note     text := format('(%s)', fencelock.readers_lock(resource));
+    is_first boolean;
+BEGIN
+    -- A first claim may be waiting for this transaction by now, so the insert below would deadlock.
+    IF strpos(current_setting('fencelock.delayed', true), note) > 0 THEN
+        RETURN true;
+    END IF;
+    PERFORM pg_advisory_xact_lock_shared(fencelock.readers_lock(resource));
+    -- The insert would conflict with the holders of other locks, and this snapshot is consistent anyway.
+    IF current_setting('transaction_isolation') = 'serializable' THEN
+        RETURN true;
+    END IF;
+    -- Only an insert waits for a claim that is not committed, and fails if the snapshot lacks one that is.
+    BEGIN
+        INSERT INTO fencelock.fence (resource, token) VALUES (delay_first_claim.resource, 1)
+            ON CONFLICT ON CONSTRAINT fence_pkey DO NOTHING;
+        is_first := FOUND;
+        RAISE SQLSTATE 'FL000';
+    EXCEPTION WHEN SQLSTATE 'FL000' THEN -- undoes the insert
+    END;
+    IF is_first THEN
+        PERFORM set_config('fencelock.delayed', concat(current_setting('fencelock.delayed', true), note), true);
+    END IF;
+    RETURN is_first;
+END
+$$;
+
 -- claim() may have another owner.
 GRANT EXECUTE ON FUNCTION fencelock.apply_idle_timeout, fencelock.noted_slots, fencelock.note_slot,
-    fencelock.noted_rows, fencelock.note_row, fencelock.idle_timeout_ms, fencelock.refuse_after_permit TO PUBLIC;
+    fencelock.noted_rows, fencelock.note_row, fencelock.idle_timeout_ms, fencelock.refuse_after_permit,
+    fencelock.readers_lock, fencelock.await_readers, fencelock.delay_first_claim TO PUBLIC;
 
 -- Stores `token` for the resource, or fails if a higher token has been seen. Returns the previous
 -- token (NULL: none).
@@ -234,6 +284,7 @@ BEGIN
         IF current_setting('transaction_isolation') = 'serializable' THEN
             PERFORM fencelock.note_row(address);
         END IF;
+        PERFORM fencelock.await_readers(claim.resource);
         PERFORM fencelock.refuse_after_permit(claim.resource, claim.token);
         RETURN NULL;
     END IF;
@@ -278,8 +329,8 @@ END
 $$;
 
 -- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
--- claims nothing, so that shared holders do not reject each other. If the resource was claimed
--- before, new claims wait until this transaction ends.
+-- claims nothing, so that shared holders do not reject each other. New claims wait until this
+-- transaction ends.
 CREATE OR REPLACE FUNCTION fencelock.check_shared(resource text, token bigint) RETURNS void
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp SET enable_seqscan = off AS $$
 DECLARE
@@ -296,6 +347,9 @@ BEGIN
     END IF;
     PERFORM fencelock.apply_idle_timeout();
     SELECT f.token INTO seen FROM fencelock.fence f WHERE f.resource = check_shared.resource COLLATE "default" FOR SHARE;
+    IF seen IS NULL AND NOT fencelock.delay_first_claim(check_shared.resource) THEN
+        SELECT f.token INTO seen FROM fencelock.fence f WHERE f.resource = check_shared.resource COLLATE "default" FOR SHARE;
+    END IF;
     IF seen > check_shared.token THEN
         PERFORM fencelock.refuse(check_shared.resource, check_shared.token, seen);
     END IF;

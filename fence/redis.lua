@@ -26,6 +26,17 @@ local function parse(text)
     return tonumber(digits)
 end
 
+-- A fence key has the highest token that was claimed. Once the name has had permits, a space and the
+-- highest token of a permit follow. Returns both as text, with '0' for none.
+local function tokens_of(key)
+    local claimed, permit = string.match(redis.call('GET', key) or '0', '^(%S+) ?(%S*)$')
+    return claimed, permit ~= '' and permit or '0'
+end
+
+local function higher(one, other)
+    return tonumber(one) > tonumber(other) and one or other
+end
+
 -- The server's policy if it evicts keys without an expiry. Also nil if the user may not run INFO.
 local function eviction_policy()
     local memory = redis.pcall('INFO', 'memory')
@@ -49,12 +60,12 @@ local function claim(keys, args)
     if #keys ~= 1 or #args ~= 1 or not token then
         return redis.error_reply('FENCELOCK_ARGUMENT a claim needs one key and a token above 0')
     end
-    local seen = redis.call('GET', keys[1])
-    if seen and tonumber(seen) > token then
+    local seen = higher(tokens_of(keys[1]))
+    if tonumber(seen) > token then
         return stale(keys[1], args[1], seen)
     end
     -- A key that was evicted looks like one that was never claimed.
-    local policy = not seen and eviction_policy()
+    local policy = seen == '0' and eviction_policy()
     if policy then
         return refuse('FENCELOCK_EVICTION', keys[1], args[1], 'cannot be checked: maxmemory-policy ' ..
                       policy .. ' evicts fence keys; set noeviction or a volatile policy')
@@ -68,18 +79,19 @@ local function write(keys, args)
     if #keys ~= 2 or keys[1] == keys[2] or #args < 2 or not token then
         return redis.error_reply('FENCELOCK_ARGUMENT a write needs two different keys, a token above 0 and a command')
     end
-    local seen = redis.call('GET', keys[1])
-    if seen and tonumber(seen) > token then
+    local claimed, permit = tokens_of(keys[1])
+    local seen = higher(claimed, permit)
+    if tonumber(seen) > token then
         return stale(keys[1], args[1], seen)
     end
-    if not seen or tonumber(seen) < token then
+    if tonumber(claimed) < token then
         return refuse('FENCELOCK_UNCLAIMED', keys[1], args[1], 'was not claimed; claim before the first read')
     end
     return redis.call(args[2], keys[2], unpack(args, 3))
 end
 
--- For counted locks: the first key is the fence of the name, and is only checked. The slot has a
--- fence key of its own.
+-- For counted locks: the first key is the fence of the name, where a permit refuses only exclusive
+-- holders. The slot has a fence key of its own.
 --
 --     FCALL fencelock_claim_slot 2 fence:{gpu} slot:{gpu}:3 417
 --     FCALL fencelock_write_slot 3 fence:{gpu} slot:{gpu}:3 job:{gpu}:3 417 SET done
@@ -90,11 +102,15 @@ local function for_slot(action)
             return redis.error_reply('FENCELOCK_ARGUMENT a slot needs a key of its own after that of its name, ' ..
                                      'and a token above 0')
         end
-        local seen = redis.call('GET', keys[1])
-        if seen and tonumber(seen) > token then
+        local seen, permit = tokens_of(keys[1])
+        if tonumber(seen) > token then
             return stale(keys[1], args[1], seen)
         end
-        return action({unpack(keys, 2)}, args)
+        local reply = action({unpack(keys, 2)}, args)
+        if action == claim and not reply.err and tonumber(permit) < token then
+            redis.call('SET', keys[1], string.format('%s %.0f', seen, token))
+        end
+        return reply
     end
 end
 

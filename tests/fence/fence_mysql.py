@@ -43,7 +43,7 @@ class FenceTest(sql_fence.SqlFence, unittest.TestCase):
         session = self.server.session()
         self.addCleanup(session.close)
         self.server.sql(self.call("claim", 1))
-        for token, refusal in (1, "ERROR 1020"), (2, self.stale):
+        for token, refusal in (1, "ERROR 32007"), (2, self.stale):
             session.run("SET innodb_snapshot_isolation = ON; BEGIN; SELECT paid FROM ledger;")
             self.server.sql(self.call("claim", token))
             self.assertIn(refusal, session.run(self.call("claim", 1) + ";"))

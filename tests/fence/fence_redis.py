@@ -47,6 +47,14 @@ class FenceTest(unittest.TestCase):
         for refused in claim(0, 6), pay(0, 6):
             self.assertIn("FENCELOCK_STALE", refused)
 
+    def test_a_permit_fences_out_an_earlier_exclusive_holder(self):
+        self.claim(4)
+        for slot, token in (0, 6), (1, 5):
+            self.assertEqual(self.redis("FCALL", "fencelock_claim_slot", 2, FENCE, slot, token), "OK")
+        for refused in self.pay(4), self.claim(4), self.claim(5):
+            self.assertIn("is stale: 6 has been seen", refused)
+        self.assertEqual([self.claim(7), self.pay(7)], ["OK", "1"])
+
     def test_a_claim_rejects_a_stale_writer_before_the_new_holder_writes(self):
         self.assertEqual(self.claim(7), "OK")
         self.assertEqual(self.pay(7), "1")

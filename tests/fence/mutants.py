@@ -42,13 +42,14 @@ MUTANTS = [
     ("mysql.sql", "VARBINARY(512)", "VARCHAR(512)", "resources that look alike are one"),
     ("mysql.sql", " LOCK IN SHARE MODE;", ";", "a claim does not wait for readers"),
     ("mysql.sql", "SQL SECURITY DEFINER", "SQL SECURITY INVOKER", "an application needs rights on the table"),
-    ("mysql.sql", "CALL fencelock_check_shared(the_resource, new_token);", "", "a permit ignores an exclusive claim"),
+    ("mysql.sql", "CALL fencelock_share(the_resource, new_token, the_key);", "CALL fencelock_claim(the_key, new_token);",
+     "a permit ignores an exclusive claim"),
     ("redis.lua", "for_slot(claim))", "function(keys, args) return claim({keys[2]}, args) end)",
      "a permit ignores an exclusive claim"),
     ("redis.lua", "tonumber(seen) > token", "false", "nothing is stale"),
     ("redis.lua", "'SET'", "'SETNX'", "claim raises nothing"),
     ("redis.lua", "tonumber(seen) > token", "tonumber(seen) >= token", "an equal token is stale"),
-    ("redis.lua", "if not seen or tonumber(seen) < token then", "if false then", "a write takes tokens that nobody claimed"),
+    ("redis.lua", "if tonumber(claimed) < token then", "if false then", "a write takes tokens that nobody claimed"),
     ("redis.lua", "string.match(text, '^[1-9]%d*$')", "tonumber(text)",
      "tokens in other notations pass"),
 ]
@@ -108,9 +109,19 @@ STORE_MUTANTS = {
     ("postgresql.sql", "store_postgresql.Kit"): [
         ("= ARRAY[local_name] THEN", "@> ARRAY[local_name] THEN", "a local name counts after the portable one"),
     ],
+    ("postgresql.sql", "first_claims.PostgreSQL"): [
+        ("PERFORM fencelock.await_readers(claim.resource);", "", "a first claim overtakes a reader"),
+        ("is_first := FOUND;", "is_first := true;", "a reader misses the first claim"),
+    ],
+    ("mysql.sql", "snapshots"): [
+        ("CALL fencelock_check_snapshot(the_resource, latest);\n    CALL fencelock_check_snapshot(the_alias",
+         "CALL fencelock_check_snapshot(the_alias", "a shared check accepts an old snapshot"),
+        ("IF NOT visible <=> own_token THEN", "IF FALSE THEN", "a check accepts an old snapshot"),
+        ("AND token > own_token", "AND FALSE", "a permit does not fence out an exclusive holder"),
+    ],
     ("mysql.sql", "store_mysql.Kit"): [
         ("GET_LOCK('fencelock_load', 60)", "0", "concurrent loads collide"),
-        ("IF NOT latest <=> visible THEN", "IF FALSE THEN", "a join accepts an old snapshot"),
+        ("IF NOT latest <=> visible THEN", "IF FALSE THEN", "a claim accepts an old snapshot"),
         ("CALL fencelock_claim_row(the_alias, new_token);", "DO 0;", "each character set has its own fence"),
     ],
     ("sqlite.sql", "store_sqlite"): [
@@ -119,7 +130,7 @@ STORE_MUTANTS = {
          "RELEASE fencelock_load; SAVEPOINT fencelock_load; DROP TRIGGER IF EXISTS fencelock_check_insert;", "a load is not atomic"),
     ],
     ("redis.lua", "store_redis"): [
-        ("not seen and eviction_policy()", "false", "an evicted fence accepts any token"),
+        ("seen == '0' and eviction_policy()", "false", "an evicted fence accepts any token"),
     ],
 }
 MUTANTS += [(name, *mutant, tests) for (name, tests), mutants in STORE_MUTANTS.items() for mutant in mutants]

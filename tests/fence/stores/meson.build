@@ -11,7 +11,8 @@ stores_environment = rig_environment + {
 
 test('stores', python,
     args: ['-m', 'unittest', '-v', 'command', 'store_sqlite', 'store_redis', 'store_postgresql.Kit', 'store_mysql.Kit',
-        'postgresql_set_up', 'postgresql_loads', 'postgresql_guards', 'postgresql_checklist', 'without_kit.SQLite'],
+        'postgresql_set_up', 'postgresql_loads', 'postgresql_guards', 'postgresql_checklist', 'without_kit.SQLite',
+        'first_claims', 'snapshots'],
     env: stores_environment,
     depends: fencelock_tool,
     suite: 'fence', timeout: 600)

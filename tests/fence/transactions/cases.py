@@ -177,6 +177,10 @@ class Cases:
     def test_a_reader_accepts_nothing_from_a_first_writer_that_overtakes_it(self):
         token = self.lock("reader", "shared", self.name + "/new")
         self.enter("reader")
+        if self.database.name == "postgresql":  # where the writer waits
+            self.assertRaisesRegex(Exception, "timeout", self.database.claim, self.name + "/new", token + 1)
+            self.expect("ok", "return")
+            return
         self.database.claim(self.name + "/new", token + 1)
         self.database.query("INSERT INTO payment VALUES (1)")
         seen = self.player.ask("read", "SELECT count(*) FROM payment")

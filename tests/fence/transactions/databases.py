@@ -10,8 +10,10 @@ import pymysql
 from fence.mariadb import MariaDB
 from fence.postgres import Postgres
 from fence.stores.mysql_servers import CurrentMariaDB, MySQL
+from releases import released
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+KITS = pathlib.Path(released.source(released.commits()[-1]) if os.environ.get("RELEASED_KITS") else ROOT, "fence")
 MYSQL_SERVERS = {"mariadb": MariaDB, "current_mariadb": CurrentMariaDB, "mysql": MySQL}
 
 
@@ -58,7 +60,7 @@ def connect_to_postgresql(port, name="payouts"):
 @contextlib.contextmanager
 def postgresql():
     with Postgres(tcp=True) as server:
-        server.load(ROOT / "fence/postgresql.sql")
+        server.load(KITS / "postgresql.sql")
         server.sql("CREATE DATABASE bare")
         server.sql("CREATE DATABASE payouts TEMPLATE postgres")
         server.sql("CREATE DATABASE serial TEMPLATE postgres")
@@ -70,7 +72,7 @@ def postgresql():
 @contextlib.contextmanager
 def mysql():
     with MYSQL_SERVERS[os.environ.get("MYSQL_SERVER", "mariadb")]() as server:
-        server.load(ROOT / "fence/mysql.sql")
+        server.load(KITS / "mysql.sql")
         server.sql("CREATE DATABASE bare")
         connection = pymysql.connect(unix_socket=server.socket, user="root", database="payouts", autocommit=True,
                                      init_command="SET innodb_lock_wait_timeout = 0")
@@ -82,5 +84,5 @@ def sqlite():
     with tempfile.TemporaryDirectory(prefix="fl-sqlite-") as directory:
         connection = sqlite3.connect(f"{directory}/payouts", isolation_level=None, timeout=0)
         connection.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF;")
-        connection.executescript((ROOT / "fence/sqlite.sql").read_text())
+        connection.executescript((KITS / "sqlite.sql").read_text())
         yield Database("sqlite", directory, connection, "INSERT INTO fencelock_claim VALUES (?, ?)")

@@ -4,7 +4,7 @@
 
 `claim` plays claim_cases.py instead, and `plain` its quick cases without a framework.
 The command starts the language's player; ONLY=TEXT selects tests by name.
-MYSQL_SERVER chooses among those of databases.py.
+MYSQL_SERVER chooses among those of databases.py. RELEASED_KITS=1 loads the kits of the last release.
 
 A player reads lines of fields with tabs between them, and answers each with one line:
 
