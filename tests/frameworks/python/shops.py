@@ -166,7 +166,7 @@ class AsyncAlchemy(Alchemy):
     controls = {
         "unclaimed": {"fencelock.fenced(session, lock):": "session.begin():\n        session.expire_all()",
                       "client.lock(": "client.lock_without_cancellation("},
-        "cached": {"fencelock.fenced(session, lock):":
+        "cached": {"session.expire_all()": "pass", "fencelock.fenced(session, lock):":
                    "session.begin():\n        await fencelock.aio.claim(await session.connection(), lock)"}}
     claims = {"page": "await fencelock.aio.claim(session",
               "cached": "await fencelock.aio.claim(await session.connection()"}

@@ -33,6 +33,8 @@ class Judge:
                 allowed.add("Unavailable")
             if self.package == "asyncio" and call.inside:  # a loss or a cancellation ends the task of a block
                 allowed.add("Cancelled")
+            if self.package in ("python", "asyncio") and call.what == "close" and "lock" in call.inside:
+                allowed.add("LockLost")  # so that the block does not continue
             if self.package in GO and call.what == "lead":  # at a close or a cancellation, Lead returns its last error
                 allowed |= {"Closed", "LockLost", "ModeConflict", "Unavailable"}
             if call.result not in allowed:
