@@ -44,7 +44,7 @@ interpreters = {
     'go': [[go_installed.full_path() / 'interpreter'], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [go_installed]],
     'c': [[c_interpreter.full_path()], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1', 'NO_LEAD': '1'}, [c_interpreter]],
     'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [node_installed]],
-    'java': [java_interpreter, rig_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [java_tests]],
+    'java': [java_interpreter, rig_environment, [java_tests]],
 }
 foreach language, interpreter : interpreters
     test('conformance_' + language, python,

@@ -435,6 +435,12 @@ class Java(StandAlone, unittest.TestCase):
         code = replaced(code, {"ClientOptions()": "ClientOptions().timeout(java.time.Duration.ofSeconds(10))"})
         return "java", *toolchain.FRUGAL, "-cp", toolchain.CORE, self.write("Main.java", JAVA % ("", code))
 
+    def test_sigint_releases_the_lock(self):
+        self.start()
+        self.program.send_signal(signal.SIGINT)
+        self.assertIn(self.cause_of_end(), ("released", "session closed"))
+        self.assertNotRegex(self.program.log(), "Error|Exception")
+
     def test_the_error_of_a_step_is_reported_before_its_pause(self):
         self.write("bug", "")
         self.launch(self.long_pause)
@@ -454,6 +460,7 @@ class Spring(Service, unittest.TestCase):
     without_check, without_flag = Java.without_check, {" && isRunning": ""}
     without_handler = {"work(Lock lock)": "work(Lock lock) throws Exception", "(Exception ": "(RuntimeException "}
     long_pause, without_pause = Java.long_pause, Java.without_pause
+    test_sigint_releases_the_lock = Java.test_sigint_releases_the_lock
 
     def command(self, code):
         jars = f"{toolchain.CORE}:{toolchain.libraries('boot4')}"

@@ -17,6 +17,15 @@ USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
 # The names of their cases that expect a behaviour which has changed since. Give the reason for each, and write its
 # upgrade step into CHANGELOG.md. Empty this set when you add a release.
 CHANGED = set()
+CHANGED |= {  # Java's elections have no listeners
+    "aQueuedOnElectedDoesNotRunAfterALoss", "aQueuedOnElectedDoesNotRunAfterAResignation",
+    "workInsideOnElectedKeepsNoOtherElectionFromStarting", "aBlockedOnErrorKeepsNoLeadershipUnused",
+    "anElectionIsNoCandidateUntilItsListenersHaveReturned", "aBlockedLogHidesNoLoss", "aListenerThatBlocksHidesNoLoss",
+    "aCloseFromAListenerWaitsForOtherWorkButNotForItself", "aBlockedListenerDelaysTheCloseButNoOtherNotice",
+    "onDeposedRunsOnceForEachTerm", "aListenerThatWaitsForALockDoesNotDelayClose", "queriesWatchesAndElections",
+    "aLeaderLearnsOfItsLossAtTheLimitOfThreads",
+    # after a loss, isHeldByCurrentThread() throws, and callAndClose() starts no work
+    "askingWhetherALostLockIsHeldWarnsOnce", "theBlockThatTheKotlinRecipeWaitsForAlwaysStarts"}
 PYTHON_CHANGES = pathlib.Path(released.HERE, "changed_python_cases.txt")
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]

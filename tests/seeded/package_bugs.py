@@ -90,7 +90,7 @@ JAVA_CLAIM = {
 SPRING = {
     "dev/fencelock/spring/PersistenceContexts.java": [
         ("keeps_cached_entities", "session.clear();", ""),
-        ("drops_pending_changes", "PendingChanges.refuse(session, strictness);", ""),
+        ("drops_pending_changes", "PendingChanges.refuse(session);", ""),
     ],
     "dev/fencelock/spring/SessionWatch.java": [
         ("commits_without_lost_change", "checkEach(DetachedEntity::beforeCommit);", ""),

@@ -104,11 +104,11 @@ public class BlockTest {
     }
 
     @Test
-    public void theBlockThatTheKotlinRecipeWaitsForAlwaysStarts() throws Exception {
-        Lock lost = lose(client.acquireAsync("kotlin", ZERO, new LockOptions()).get());
+    public void aLostLockFromAFutureRunsNoBlockWithAResult() throws Exception {
+        Lock lost = lose(client.acquireAsync("promised", ZERO, new LockOptions()).get());
         var entered = new CompletableFuture<Lock>();
         assertThrows(LockLost.class, () -> lost.callAndClose(entered::complete));
-        assertSame(lost, entered.getNow(null));
+        assertSame(null, entered.getNow(null));
     }
 
     @Test

@@ -5,8 +5,6 @@ import static org.junit.Assert.assertThrows;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
-import dev.fencelock.Election;
-import dev.fencelock.ElectionOptions;
 import dev.fencelock.Lock;
 import dev.fencelock.LockLost;
 import dev.fencelock.LockOptions;
@@ -80,10 +78,11 @@ public class ClosingTest {
         var client = new Client(options().ttl(HOUR));
         var closed = new CompletableFuture<Void>();
         assertThrows(LockLost.class, () -> client.acquire("working", ZERO).runAndClose(lock -> {
-            client.election("closer", new ElectionOptions().onElected(token -> {
+            client.acquireAsync("closer", ZERO, new LockOptions().onLoss(loss -> {
                 client.close();
                 closed.complete(null);
-            }));
+            })).join();
+            node.lose("closer");
             lock.whenLost().join();
             assertStaysHeld("working");
         }));
@@ -92,23 +91,16 @@ public class ClosingTest {
 
     @Test
     public void aBlockedListenerDelaysTheCloseButNoOtherNotice() throws Exception {
-        for (String kind : new String[] {"lock", "election"}) {
-            var client = new Client(options().ttl(HOUR));
-            var mayReturn = new CompletableFuture<Void>();
-            if (kind.equals("lock")) {
-                client.acquireAsync(kind, ZERO, new LockOptions().onLoss(loss -> mayReturn.join())).get();
-            } else {
-                Election election = client.election(kind, new ElectionOptions().onLoss(loss -> mayReturn.join()));
-                ClientTest.waitFor(() -> election.isLeader(ZERO));
-            }
-            var told = new CompletableFuture<Object>();
-            Lock later = client.acquireAsync("later", ZERO, new LockOptions().onLoss(told::complete)).get();
-            var closed = CompletableFuture.runAsync(client::close);
-            CompletableFuture.allOf(told, later.whenLost()).get(20, SECONDS);
-            assertStaysHeld(kind);
-            mayReturn.complete(null);
-            closed.get();
-        }
+        var client = new Client(options().ttl(HOUR));
+        var mayReturn = new CompletableFuture<Void>();
+        client.acquireAsync("lock", ZERO, new LockOptions().onLoss(loss -> mayReturn.join())).get();
+        var told = new CompletableFuture<Object>();
+        Lock later = client.acquireAsync("later", ZERO, new LockOptions().onLoss(told::complete)).get();
+        var closed = CompletableFuture.runAsync(client::close);
+        CompletableFuture.allOf(told, later.whenLost()).get(20, SECONDS);
+        assertStaysHeld("lock");
+        mayReturn.complete(null);
+        closed.get();
     }
 
     @Test

@@ -74,7 +74,12 @@ public class Interpreter extends Thread {
                 of(Lock.class).check(need);
                 answer("remaining", of(Lock.class).remaining());
             }
-            case "progress" -> of(Object.class).getClass().getMethod(verb).invoke(of(Object.class));
+            case "progress" -> {
+                if (of(Object.class) instanceof Election election)
+                    election.progress();
+                else
+                    of(Lock.class).progress();
+            }
             case "drop" -> {
                 objects.remove(arguments.get("of"));
                 System.gc();
@@ -211,20 +216,7 @@ public class Interpreter extends Thread {
     }
 
     void elect(String name) {
-        var options = new ElectionOptions().onElected(token -> say("elected", "token", token))
-            .onLoss(loss -> say("deposed", "cause", loss.cause()));
-        if (flag("slow")) {
-            var work = new CompletableFuture<Void>();
-            options.onElected(token -> {
-                say("elected", "token", token);
-                work.join();
-                new CompletableFuture<Void>().completeOnTimeout(null, 300, TimeUnit.MILLISECONDS).join();
-                say("listener", "name", "returned");
-            }).onDeposed(cause -> say("listener", "name", "deposed")).onLoss(loss -> {
-                say("listener", "name", "loss");
-                work.complete(null);
-            });
-        }
+        var options = new ElectionOptions();
         if (flag("listen"))
             options.onError(error -> sayError("failed", error));
         time("max_hold").ifPresent(options::maxHold);

@@ -22,7 +22,6 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.Semaphore;
 import java.util.logging.Logger;
 import java.util.stream.IntStream;
 import org.junit.AfterClass;
@@ -333,39 +332,18 @@ public class LanguageTest {
             var events = new LinkedBlockingQueue<String>();
             var gate = new CompletableFuture<Void>();
             other.acquire("job", ZERO, new LockOptions().onLoss(loss -> events.add("lost")));
-            other.election("blocking", new ElectionOptions().onLoss(loss -> events.add("deposed")).onElected(token -> {
-                events.add("elected");
+            other.acquire("blocking", ZERO, new LockOptions().onLoss(loss -> {
+                events.add("blocked");
                 gate.join();
                 events.add("returned");
             }));
-            assertEquals("elected", events.take());
             node.lose("blocking");
-            assertEquals("deposed", events.take());
+            assertEquals("blocked", events.take());
             node.lose("job");
             assertEquals("lost", events.take());
             gate.complete(null);
-            assertEquals(List.of("returned", "deposed"), List.of(events.take(), events.take()));
+            assertEquals("returned", events.take());
         }
-    }
-
-    @Test
-    public void onDeposedRunsOnceForEachTerm() throws Exception {
-        var events = new LinkedBlockingQueue<String>();
-        var stop = new Semaphore(0);
-        try (Client other = connect()) {
-            other.election("terms", new ElectionOptions().onDeposed(cause -> events.add("deposed"))
-                .onLoss(loss -> stop.release()).onElected(token -> {
-                    stop.drainPermits();
-                    events.add("elected");
-                    stop.acquireUninterruptibly();
-                    events.add("returned");
-                }));
-            assertEquals("elected", events.take());
-            node.lose("terms");
-            assertEquals(List.of("returned", "deposed", "elected"), List.of(events.take(), events.take(), events.take()));
-        }
-        assertEquals(List.of("deposed", "returned"), List.of(events.take(), events.take()));
-        assertEquals(List.of(), List.copyOf(events));
     }
 
     @Test
@@ -373,8 +351,9 @@ public class LanguageTest {
         Client other = connect();
         var loss = new CompletableFuture<Loss>();
         other.acquire("held", ZERO, new LockOptions().onLoss(loss::complete));
-        other.election("waiting", new ElectionOptions().onElected(token ->
+        other.acquire("waiting", ZERO, new LockOptions().onLoss(unused ->
             assertThrows(FencelockException.class, () -> other.acquire("held", Client.FOREVER))));
+        node.lose("waiting");
         awaitWaiters("held", 1);
         other.close();
         assertEquals(Loss.Cause.CLIENT_CLOSED, loss.getNow(null).cause());

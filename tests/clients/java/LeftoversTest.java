@@ -142,10 +142,9 @@ public class LeftoversTest {
     @Test
     public void queriesWatchesAndElections() throws Throwable {
         assertNothingGrows(() -> {
-            var elected = new CompletableFuture<Long>();
-            try (var election = counted(client.election("leader", new ElectionOptions().onElected(elected::complete)));
+            try (var election = counted(client.election("leader", new ElectionOptions()));
                     var events = client.watch("leader"); var leaders = client.observe("leader")) {
-                elected.get();
+                ClientTest.waitFor(() -> election.isLeader(Duration.ZERO));
                 events.take();
                 leaders.take();
                 election.resign();

@@ -2,21 +2,21 @@ import static java.time.Duration.ZERO;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
 import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertNotEquals;
+import static org.junit.Assert.assertThrows;
 import static org.junit.Assert.assertTrue;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
 import dev.fencelock.Election;
 import dev.fencelock.ElectionOptions;
+import dev.fencelock.Lock;
 import dev.fencelock.LockOptions;
 import dev.fencelock.Loss;
 import dev.fencelock.TestNode;
-import java.lang.reflect.AccessibleObject;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.logging.Logger;
@@ -50,105 +50,68 @@ public class ListenerTest {
         node.close();
     }
 
-    void workInsideOnElected(String name, ElectionOptions options) {
-        var started = new CompletableFuture<Long>();
-        client.election(name, options.onElected(token -> {
-            started.complete(token);
-            unblocked.join();
-        }));
-        started.join();
-    }
-
-    /** An election that leads, and whose listeners wait until {@code unblocked} completes, as if others kept starting. */
-    Election queuedElection(String name, ElectionOptions options) throws Exception {
-        workInsideOnElected(name + "/busy", new ElectionOptions());
-        var listeners = Client.class.getDeclaredField("listeners");
-        var lastStart = listeners.getType().getDeclaredField("lastStart");
-        AccessibleObject.setAccessible(new AccessibleObject[] {listeners, lastStart}, true);
-        lastStart.setLong(listeners.get(client), System.nanoTime() + Duration.ofHours(1).toNanos());
-        Election election = client.election(name, options);
-        ClientTest.waitFor(() -> election.isLeader(ZERO));
-        return election;
-    }
-
     @Test
-    public void aQueuedOnElectedDoesNotRunAfterALoss() throws Exception {
-        var firstCall = new CompletableFuture<String>();
-        Election election = queuedElection("queued", new ElectionOptions()
-            .onElected(token -> firstCall.complete("elected")).onDeposed(cause -> firstCall.complete("deposed")));
-        node.lose("queued");
-        ClientTest.waitFor(() -> !election.isLeader(ZERO));
-        unblocked.complete(true);
-        assertEquals("deposed", firstCall.get());
-    }
-
-    @Test
-    public void aQueuedOnElectedDoesNotRunAfterAResignation() throws Exception {
-        var firstToken = new CompletableFuture<Long>();
-        Election election = queuedElection("resigned", new ElectionOptions().onElected(firstToken::complete));
-        long resigned = election.token();
-        election.resign();
-        unblocked.complete(true);
-        assertNotEquals(resigned, (long) firstToken.get());
-    }
-
-    @Test
-    public void workInsideOnElectedKeepsNoOtherElectionFromStarting() throws Exception {
+    public void aLeadersWorkKeepsNoOtherLeaderFromStarting() throws Exception {
         var started = new CountDownLatch(3);
         for (int i = 0; i < 3; i++) {
-            client.election("job/" + i, new ElectionOptions().onElected(token -> {
+            lead("job/" + i, lock -> {
                 started.countDown();
                 unblocked.join();
-            }));
+            });
         }
         assertTrue(started.await(PATIENCE_SECONDS, SECONDS));
+    }
+
+    void lead(String name, Lock.Work<RuntimeException> work) {
+        new Thread(new FutureTask<>(() -> {
+            client.lead(name, work);
+            return null;
+        })).start();
     }
 
     @Test
     public void aBlockedOnErrorKeepsNoLeadershipUnused() throws Exception {
         var failed = new CompletableFuture<Void>();
-        var elected = new CompletableFuture<Long>();
+        Election election;
         try (var conflict = client.acquire("failing", ZERO, new LockOptions().permits(2))) {
-            client.election("failing", new ElectionOptions().onElected(elected::complete).onError(error -> {
+            election = client.election("failing", new ElectionOptions().onError(error -> {
                 failed.complete(null);
                 unblocked.join();
             }));
             failed.get();
         }
-        elected.get(PATIENCE_SECONDS, SECONDS);
+        ClientTest.waitFor(() -> election.isLeader(ZERO));
     }
 
     @Test
-    public void anElectionIsNoCandidateUntilItsListenersHaveReturned() throws Exception {
-        var warnings = new LinkedBlockingQueue<String>();
-        log.setFilter(record -> !warnings.add(record.getMessage()));
-        for (String slow : new String[] {"onElected", "onDeposed"}) {
-            var tokens = new LinkedBlockingQueue<Long>();
-            var mayReturn = new CompletableFuture<Void>();
-            Runnable block = mayReturn::join, pass = () -> { };
-            try (Election election = client.election(slow, new ElectionOptions().onElected(token -> {
-                tokens.add(token);
-                (slow.equals("onElected") ? block : pass).run();
-            }).onDeposed(cause -> block.run()))) {
-                tokens.take();
-                node.lose(slow);
-                while (!warnings.take().matches("the leadership of " + slow + " has ended, but " + slow + ".*cannot lead again.*"))
-                    continue;
-                client.acquire(slow, Duration.ofSeconds(PATIENCE_SECONDS)).close();
-                assertFalse(election.isLeader(ZERO));
-                mayReturn.complete(null);
-                tokens.take();
-            }
-        }
+    public void aLeaderIsNoCandidateUntilItsWorkHasReturned() throws Exception {
+        var tokens = new LinkedBlockingQueue<Long>();
+        lead("slow", lock -> {
+            tokens.add(lock.token());
+            unblocked.join();
+        });
+        long first = tokens.take();
+        node.lose("slow");
+        client.acquire("slow", Duration.ofSeconds(PATIENCE_SECONDS)).close();
+        assertTrue(tokens.isEmpty());
+        unblocked.complete(true);
+        assertTrue(tokens.take() > first);
     }
 
     @Test
     public void aBlockedLogHidesNoLoss() throws Exception {
-        var loss = new CompletableFuture<Loss>();
-        workInsideOnElected("logged", new ElectionOptions().onLoss(loss::complete));
+        var started = new CompletableFuture<Lock>();
+        var stopped = new CompletableFuture<Void>();
         log.setFilter(record -> unblocked.join());
+        lead("logged", lock -> {
+            started.complete(lock);
+            assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+            stopped.complete(null);
+        });
+        Lock lock = started.get();
         node.lose("logged");
-        assertEquals(Loss.Cause.FORCE_RELEASE, loss.get(PATIENCE_SECONDS, SECONDS).cause());
+        stopped.get(PATIENCE_SECONDS, SECONDS);
+        assertEquals(Loss.Cause.FORCE_RELEASE, lock.loss().orElseThrow().cause());
     }
 
     @Test

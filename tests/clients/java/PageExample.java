@@ -20,6 +20,11 @@ public class PageExample {
         throw new Reached();
     }
 
+    protected static void reportHealth(boolean isLeader) {
+        if (isLeader)
+            throw new Reached();
+    }
+
     protected static void show(WatchEvent event) {
         if (event.kind() == WatchEvent.Kind.CAUGHT_UP)
             throw new Reached();

@@ -26,7 +26,7 @@ public class ProcessTest {
         }
     }
 
-    /** Loses its leadership when it cannot start another thread. */
+    /** Loses its lock when it cannot start another thread. */
     public static class AtThreadLimit {
         private static final int NOBODY = 65534, RLIMIT_NPROC = 6;
 
@@ -34,8 +34,8 @@ public class ProcessTest {
             var client = new Client(new ClientOptions().endpoints(endpoints[0]).timeout(Duration.ofMinutes(1)));
             var lost = new CountDownLatch(1);
             Lock rival = client.acquire("leader", Duration.ZERO);
-            client.election("leader",
-                new ElectionOptions().maxHold(Duration.ofSeconds(1)).onLoss(loss -> lost.countDown()));
+            client.acquireAsync("leader", Client.FOREVER,
+                new LockOptions().maxHold(Duration.ofSeconds(1)).onLoss(loss -> lost.countDown()));
             NativeLibrary libc = NativeLibrary.getProcess();
             libc.getFunction("setuid").invokeInt(new Object[] {NOBODY}); // only root can, which ignores the limit
             assertEquals(0, libc.getFunction("setrlimit").invokeInt(new Object[] {RLIMIT_NPROC, new long[] {1, 1}}));
@@ -72,7 +72,7 @@ public class ProcessTest {
     }
 
     @Test
-    public void aLeaderLearnsOfItsLossAtTheLimitOfThreads() throws Exception {
+    public void aHolderLearnsOfItsLossAtTheLimitOfThreads() throws Exception {
         assumeTrue(Platform.isLinux());
         run(AtThreadLimit.class, 0, List.of(), "-XX:-UsePerfData");
     }

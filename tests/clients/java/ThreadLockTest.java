@@ -8,9 +8,7 @@ import java.time.Duration;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
-import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
-import java.util.logging.Logger;
 import org.junit.AfterClass;
 import org.junit.Rule;
 import org.junit.Test;
@@ -125,22 +123,36 @@ public class ThreadLockTest {
         assertTrue(isFreeForOthers(both.writeLock()));
     }
 
+    static FencedLock lostAfter(int entries, String name) {
+        FencedLock lock = client.reentrantLock(name);
+        for (int i = 0; i < entries; i++)
+            lock.lock();
+        assertTrue(lock.isHeldByCurrentThread());
+        node.lose(name);
+        lock.hold().whenLost().join();
+        return lock;
+    }
+
     @Test
-    public void askingWhetherALostLockIsHeldWarnsOnce() throws Exception {
-        var warnings = new LinkedBlockingQueue<String>();
-        Logger log = Logger.getLogger("dev.fencelock");
-        log.setFilter(record -> record.getMessage().startsWith("asked was lost") && warnings.add(record.getMessage()));
-        FencedLock lock = client.reentrantLock("asked");
+    public void askingWhetherALostLockIsHeldThrowsAndSoDoesEachOwedUnlock() {
+        FencedLock lock = lostAfter(2, "asked");
+        assertThrows(LockLost.class, lock::isHeldByCurrentThread);
+        for (int i = 0; i < 2; i++)
+            assertThrows(LockLost.class, lock::unlock);
+        assertFalse(lock.isHeldByCurrentThread());
+        assertThrows(IllegalMonitorStateException.class, lock::unlock);
+    }
+
+    @Test
+    public void eachCallerThatAsksBeforeItUnlocksLearnsOfTheLossAndTheThreadCanLockAgain() {
+        FencedLock lock = lostAfter(2, "guarded");
+        for (int i = 0; i < 2; i++)
+            assertThrows(LockLost.class, lock::isHeldByCurrentThread);
+        assertFalse(lock.isHeldByCurrentThread());
         lock.lock();
         assertTrue(lock.isHeldByCurrentThread());
-        node.lose("asked");
-        lock.hold().whenLost().get();
-        assertEquals(0, warnings.size());
-        for (int i = 0; i < 2; i++)
-            assertTrue(lock.isHeldByCurrentThread());
-        log.setFilter(null);
-        assertEquals(1, warnings.size());
-        assertThrows(LockLost.class, lock::unlock);
+        lock.unlock();
+        assertFalse(lock.isHeldByCurrentThread());
     }
 
     @Test

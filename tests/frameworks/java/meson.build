@@ -1,6 +1,7 @@
 # The package on current frameworks. The folders boot3, boot4 and kotlin pin their versions.
 java_frameworks = {
     'java_projects': [files('projects.py')],
+    'java_jta': [files('with_jta.py')],
     'java_scheduled': [files('scheduling.py'), 'Scheduled'],
     'java_shedlock': [files('scheduling.py'), 'ShedLock'],
     'claim_java_mysql': [files('transactions.py'), 'boot3', 'claim'],

@@ -68,29 +68,28 @@ def jobs():
     client = {'"10.0.0.1:3362,10.0.0.2:3362,10.0.0.3:3362"':
               'new ClientOptions().timeout(Duration.ofSeconds(Long.getLong("timeout", 60)))'}
     often, control_often = {"0 */10 3-4": "* * 3-4"}, {"0 0 3": "* * *"}
+    renamed = {"SpringFence.claim(": "SpringFence.fence("}  # the controls are from earlier releases
     earlier = example("Spring and ShedLock", page=f"{released.source('c447fb11')}/{PAGE}")
     scheduled, write_report = report_service()
     shedlock = example("Spring", page=replicas.PAGE)
     shedlock = replaced(shedlock, often | {'"30m"': f'"{replicas.LIMIT_SECONDS}s"'}) + write_report
     billing = replaced(example("ShedLock"), client)
-    provider = replaced(billing, {'.withPrefix("billing/")': ""})
+    provider = replaced(billing, {"billing/": ""})
     return {
         "billing provider": replaced(billing, {"class Locks": "class BillingLocks"}),
         "shipping provider": replaced(billing, {"class Locks": "class ShippingLocks", "billing/": "shipping/"}),
         "provider": provider,
-        "session provider": replaced(provider, {
-            "class Locks": "class SessionLocks", "FencelockProvider.withLeases": "new FencelockProvider"}),
         "released provider": replaced(earlier, client | {"class Locks": "class ReleasedLocks"}),
         "scheduled": replaced(scheduled, often) + write_report,
         "scheduled control": replaced(replicas.control("Spring", "java"),
-                                      control_often | {"transactions.": "buildReport(null); transactions."}),
+                                      control_often | renamed | {"transactions.": "buildReport(null); transactions."}),
         "write report": write_report,
         "count on primary": f"return {count_on_primary('Spring')};",
         "shedlock": shedlock,
         "shedlock unfenced": replaced(shedlock, {"Fence.of(FencelockProvider.currentLock())": "null",
                                                  "SpringFence.fence(fence);": ""}),
         "shedlock control": replaced(replicas.control("Spring", "java", 1),
-                                     control_often | {"jdbc.": "buildReport(null); jdbc."}),
+                                     control_often | renamed | {"jdbc.": "buildReport(null); jdbc."}),
     }
 
 

@@ -24,7 +24,7 @@ class ShedLock(replicas.Cases, unittest.TestCase):
         return spring("boot4", "ShedLockJob", "Locks")
 
     def control_command(self):
-        return spring("boot4", "ShedLockControl", "SessionLocks")
+        return spring("boot4", "ShedLockControl", "Locks")
 
 
 if __name__ == "__main__":

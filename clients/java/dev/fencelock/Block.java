@@ -32,6 +32,7 @@ final class Block implements AutoCloseable {
                 + ", which would run without the lock: collect or await it inside the block");
         if (end.isCompletedExceptionally())
             lock.record.isInDoubt = true;
+        lock.record.hasReturned = true;
         lock.record.note(Commit.UNKNOWN); // The work ran to its end, so it may have written without a fence.
         return result;
     }

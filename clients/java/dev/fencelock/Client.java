@@ -62,6 +62,7 @@ public final class Client implements AutoCloseable {
     final Listeners listeners = new Listeners();
     final Duration ttl;
     final Map<FencedLock.Owner, FencedLock.Entries> entries = new ConcurrentHashMap<>();
+    final Map<FencedLock.Owner, FencedLock.Abandoned> abandoned = new ConcurrentHashMap<>();
     /** The futures of leases whose IDs only the grant tells. A close may have to return such a grant. */
     final Map<LockRequest, CompletableFuture<Lock>> cleanups = new ConcurrentHashMap<>();
     private final long number = NUMBERS.incrementAndGet();
@@ -210,7 +211,7 @@ public final class Client implements AutoCloseable {
         Term.lead(this, name, options, required(work, "work"));
     }
 
-    /** Makes this process a candidate until the election is closed. */
+    /** Makes this process a candidate until the election is closed. To do a leader's work, use {@link #lead} instead. */
     public Election election(String name, ElectionOptions options) {
         return whileOpen(client -> new Election(this, client, name, options));
     }

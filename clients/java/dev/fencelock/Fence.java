@@ -96,7 +96,7 @@ public final class Fence {
     }
 
     /**
-     * Creates a fence from a plain token, such as {@link Election#token} or an exclusive lock's token that you
+     * Creates a fence from a plain token, such as an exclusive lock's token that you
      * received from another process. Throws {@link LockLost} if the token is 0.
      */
     public static Fence of(String resource, long token) {
@@ -169,7 +169,7 @@ public final class Fence {
      * Checks the tokens of shared locks and semaphores again. Call it just before you commit a transaction that
      * began with {@link #claim(Connection)}. For exclusive locks, this method does nothing.
      *
-     * <p>A new writer normally waits for your transaction to end. But if nobody has ever written to the resource, the
+     * <p>A new writer normally waits for your transaction to end. But in MySQL, a resource's very
      * first writer does not wait, and may change the data while you are reading. This second check detects that.
      */
     public void recheck(Connection connection) {
@@ -296,9 +296,9 @@ public final class Fence {
         T result;
         try {
             Executor executor = sql -> Dialect.execute(connection, sql);
-            sendOn(connection, executor, claims, Past.NOTHING, Client.FOREVER);
+            sendFirstClaims(store, connection, executor);
             result = store.callInSavepoint(connection, work);
-            // Check the shared locks again, because the first claim of a resource does not wait for readers.
+            // Check the shared locks again, because in MySQL the first claim of a resource does not wait for readers.
             send(store, executor, sharedClaims(), Past.NOTHING, Client.FOREVER);
             note(Commit.UNKNOWN);
             connection.commit();
@@ -317,6 +317,23 @@ public final class Fence {
         }
         connection.setAutoCommit(wasAutoCommit);
         return result;
+    }
+
+    /**
+     * Begins a transaction with its claims. In MySQL, the first claim takes the snapshot, so a later claim fails if it had to
+     * wait for another transaction. No work has run yet, so the transaction can simply begin again.
+     */
+    private void sendFirstClaims(Dialect store, Connection connection, Executor executor) throws SQLException {
+        while (true) {
+            try {
+                sendOn(connection, executor, claims, Past.NOTHING, Client.FOREVER);
+                return;
+            } catch (SQLException error) {
+                if (!store.reports(error, Dialect.MYSQL_OLD_SNAPSHOT))
+                    throw error;
+                connection.rollback();
+            }
+        }
     }
 
     /** Like {@link #send}, but does not wait for a transaction that is itself waiting for this call. */

@@ -13,7 +13,7 @@ import java.util.concurrent.locks.Condition;
  * for it just as other clients do.
  *
  * <p>Unlike an in-memory lock, this lock can be lost, so protect your writes with {@code Fence.of(lock.hold())}.
- * After a loss, a nested {@link #lock} and the final {@link #unlock} throw {@link LockLost}.
+ * After a loss, a nested {@link #lock}, {@link #isHeldByCurrentThread} and the final {@link #unlock} throw {@link LockLost}.
  */
 public final class FencedLock implements java.util.concurrent.locks.Lock {
     record Owner(Thread thread, String name) {}
@@ -25,11 +25,19 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     static final class Entries {
         private final Lock hold;
         private long reads, writes;
-        private boolean hasWarnedOfLoss;
 
         private Entries(Lock hold) {
             this.hold = hold;
         }
+    }
+
+    /**
+     * A lost hold that {@link #isHeldByCurrentThread} has released. Each caller that had entered it must still learn of the
+     * loss, whether it ends with a plain {@code unlock()}, or asks first and therefore never unlocks.
+     */
+    static final class Abandoned {
+        private LockLost error;
+        private long owedUnlocks, owedAnswers;
     }
 
     private interface Acquire<E extends Exception> {
@@ -98,12 +106,17 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
      */
     @Override
     public void unlock() {
+        Abandoned abandoned = isEntered() ? null : client.abandoned.get(owner());
+        if (abandoned != null) {
+            abandoned.owedAnswers = Math.min(abandoned.owedAnswers, --abandoned.owedUnlocks);
+            if (abandoned.owedUnlocks == 0)
+                client.abandoned.remove(owner());
+            throw abandoned.error;
+        }
         Entries entries = ownEntries();
         count(entries, -1);
         if (entries.reads + entries.writes > 0)
             return;
-        // unlock() is usually called in a finally block, so it does not show that the work succeeded.
-        entries.hold.record.isInDoubt = true;
         client.entries.remove(owner()).hold.close();
     }
 
@@ -131,20 +144,30 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     }
 
     /**
-     * Returns true from {@link #lock} until the calling thread's final {@link #unlock}, even if the lock has been
-     * lost, in which case it logs a warning. So it tells you whether to unlock, and not whether to continue your work.
+     * Returns true from {@link #lock} until the calling thread's final {@link #unlock}.
+     *
+     * @throws LockLost the lock was lost, which false would hide from {@code if (held) unlock()}. The lock is then released,
+     *                  so the thread can lock it again. Each {@code unlock} that is still owed throws too
      */
     public boolean isHeldByCurrentThread() {
-        if (!isEntered())
-            return false;
-        Entries entries = ownEntries();
-        // Warn, because code that was written for Redisson expects false after a loss.
-        if (!entries.hasWarnedOfLoss && entries.hold.loss().isPresent()) {
-            entries.hasWarnedOfLoss = true;
-            Listeners.warn(name + " was lost, but isHeldByCurrentThread() stays true until unlock(). To decide whether "
-                + "your work may continue, call hold().check()");
+        if (isEntered() && hold().loss().filter(loss -> !hold().isCleanup(loss)).isPresent())
+            abandon(client.entries.remove(owner()));
+        Abandoned abandoned = isEntered() ? null : client.abandoned.get(owner());
+        if (abandoned == null || abandoned.owedAnswers == 0)
+            return isEntered();
+        abandoned.owedAnswers--;
+        throw abandoned.error;
+    }
+
+    private void abandon(Entries entries) {
+        try {
+            entries.hold.close();
+        } catch (LockLost lost) {
+            Abandoned abandoned = client.abandoned.computeIfAbsent(owner(), unused -> new Abandoned());
+            abandoned.error = lost;
+            abandoned.owedUnlocks += entries.reads + entries.writes;
+            abandoned.owedAnswers += entries.reads + entries.writes;
         }
-        return true;
     }
 
     private boolean isEntered() {

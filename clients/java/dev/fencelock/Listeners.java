@@ -1,6 +1,5 @@
 package dev.fencelock;
 
-import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentLinkedQueue;
@@ -12,7 +11,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * Runs the application's listeners for one client, in order. They do not run on the library's callback thread, because
- * a listener may acquire a lock, and the answer needs that thread. Listeners for losses and elections can overtake a
+ * a listener may acquire a lock, and the answer needs that thread. Listeners for losses can overtake a
  * listener that blocks.
  */
 final class Listeners {
@@ -42,14 +41,6 @@ final class Listeners {
                 // No thread can be started, so the listener cannot overtake. Do not throw, because the caller must
                 // still queue its other listeners for the reserved thread.
             }
-        }
-
-        /**
-         * Returns whether a listener of this sequence has closed the client. The later listeners of the sequence cannot
-         * run until the close has ended.
-         */
-        boolean isCloser() {
-            return closer == this;
         }
 
         private void overtakeIfBlocked(AtomicBoolean isTold) {
@@ -124,14 +115,6 @@ final class Listeners {
         }
     }
 
-    /** Logs the message unless {@code end} completes within half a second. Call it when a listener starts. */
-    static void warnUnlessDone(CompletableFuture<?> end, String message) {
-        checkLater(BLOCKED_NANOS, () -> {
-            if (!end.isDone())
-                warnLater(message);
-        });
-    }
-
     /** Runs a check after a delay. The check must not block, because the whole JVM shares the timer's thread. */
     static void checkLater(long delayNanos, Runnable check) {
         try {
@@ -151,35 +134,6 @@ final class Listeners {
 
     void tell(Runnable listener) {
         new Sequence().tell(listener);
-    }
-
-    /**
-     * Runs the listener. If it is still running half a second after {@code overtakers} completes, those run
-     * concurrently on another thread. This method returns when everything that it started has finished.
-     */
-    void runOvertakable(Runnable listener, CompletableFuture<List<Runnable>> overtakers) {
-        Sequence sequence = running.get();
-        var isDecided = new AtomicBoolean();
-        var overtaken = overtakers.thenAcceptAsync(others -> {
-            running.set(sequence);
-            if (!isDecided.getAndSet(true))
-                others.forEach(Listeners::runLogged);
-        }, CompletableFuture.delayedExecutor(BLOCKED_NANOS, TimeUnit.NANOSECONDS,
-            task -> daemonThreads("fencelock-loss").newThread(task).start()));
-        try {
-            listener.run();
-        } finally {
-            if (isDecided.getAndSet(true))
-                overtaken.join();
-        }
-    }
-
-    private static void runLogged(Runnable listener) {
-        try {
-            listener.run();
-        } catch (RuntimeException e) {
-            warnLater("a listener failed: " + e);
-        }
     }
 
     boolean isCaller() {

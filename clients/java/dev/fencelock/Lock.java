@@ -40,7 +40,6 @@ public final class Lock implements AutoCloseable {
     public static final int NO_SLOT = -1;
     /** A lease often ends without a release by its object. */
     private static final Cleaner DROPPED_LEASES = Cleaner.create();
-    private static final AtomicBoolean hasWarnedOfProgress = new AtomicBoolean();
 
     final WorkRecord record = new WorkRecord();
     private final LockRequest request;
@@ -131,15 +130,25 @@ public final class Lock implements AutoCloseable {
         return Duration.ofMillis(ms);
     }
 
-    /** Whether the lease lasts for longer than {@code need}. Sends nothing. */
+    /**
+     * Whether the lease lasts for longer than {@code need}. Sends nothing. After false, your work may have stopped early, so
+     * its block never ends with {@link LostAfterCommit}, unless you then extend the lease.
+     */
     public boolean isValid(Duration need) {
+        if (lastsFor(need))
+            return true;
+        record.mayHaveStopped = true;
+        return false;
+    }
+
+    private boolean lastsFor(Duration need) {
         Duration remaining = remaining();
         return remaining.compareTo(required(need, "need")) > 0 && !remaining.isZero();
     }
 
     /** Throws LockLost unless the lease lasts for longer than {@code need}. Call it before each step. */
     public void check(Duration need) {
-        if (isValid(need))
+        if (lastsFor(need))
             return;
         Duration remaining = remaining();
         if (!remaining.isZero())
@@ -162,10 +171,10 @@ public final class Lock implements AutoCloseable {
         return request.whenLost(this);
     }
 
-    /** Reports progress: the time of {@link LockOptions#maxHold} starts again. Does not extend a lease. */
+    /** Reports progress: the time of {@link LockOptions#maxHold} starts again. For a lease, call {@link #extend}. */
     public void progress() {
-        if (!leaseId.isEmpty() && !hasWarnedOfProgress.getAndSet(true))
-            Listeners.warn("progress() has no effect on a lease: call extend()");
+        if (!leaseId.isEmpty())
+            throw new InvalidArgument("lock", name() + " is a lease, which progress() does not keep alive: call extend()");
         handle.run(C::fl_lock_progress);
     }
 
@@ -176,7 +185,7 @@ public final class Lock implements AutoCloseable {
      */
     public void markOverdue(String reason) {
         var loss = new Loss(Loss.Cause.NO_PROGRESS, "", required(reason, "reason"));
-        if (!isClosed.get() && isValid(Duration.ZERO))
+        if (!isClosed.get() && lastsFor(Duration.ZERO))
             request.markLost(loss);
     }
 
@@ -199,15 +208,13 @@ public final class Lock implements AutoCloseable {
      */
     public <E extends Exception> void runAndClose(Work<E> work) throws E {
         this.<Void, E>callAndClose(lock -> {
-            check(Duration.ZERO);
             required(work, "work").run(lock);
             return null;
         });
     }
 
     /**
-     * Like {@link #runAndClose}, and returns the result of the work. If the lock was lost, it throws instead. With a lock from
-     * {@link Client#acquireAsync} or {@link Client#acquireSetAsync}, the work always starts, so begin it with {@link #check}.
+     * Like {@link #runAndClose}, and returns the result of the work. If the lock was lost, it throws instead.
      *
      * @throws InvalidArgument the result is a stream, a publisher or an unfinished future. Such a future keeps the lock until it ends
      */
@@ -217,8 +224,7 @@ public final class Lock implements AutoCloseable {
         request.workOn(Thread.currentThread());
         try (Block block = new Block(this, request)) {
             try {
-                if (!request.isAsynchronous) // the manual's recipe for Kotlin waits until its work has started
-                    check(Duration.ZERO);
+                check(Duration.ZERO);
                 return block.accept(required(work, "work").call(this));
             } catch (Throwable error) {
                 if (block.fail(error) instanceof LockLost lost)
@@ -229,10 +235,9 @@ public final class Lock implements AutoCloseable {
     }
 
     /**
-     * Releases the lock. Throws LockLost if it was lost before: writes since then were not protected. After a fenced
-     * commit, that is {@link LostAfterCommit}, so use try-with-resources: in a {@code finally} block, it would replace the
-     * error of work that has failed. If the cluster does not answer, the release is retried in the background; a lease throws
-     * instead, and you can call this again.
+     * Releases the lock. Throws LockLost if it was lost before: writes since then were not protected. Its
+     * {@code commit()} tells whether a fenced transaction has committed. If the cluster does not answer, the release is retried
+     * in the background; a lease throws instead, and you can call this again.
      */
     @Override
     public void close() {
@@ -251,6 +256,10 @@ public final class Lock implements AutoCloseable {
     @Override
     public String toString() {
         return "Lock(" + name() + (token != 0 ? ", token " + token : ", fast token " + fastToken) + ")";
+    }
+
+    boolean isCleanup(Loss loss) {
+        return request.isCleanup(loss);
     }
 
     Duration ttl() {
@@ -283,6 +292,7 @@ public final class Lock implements AutoCloseable {
         leave();
         if (failure != null)
             throw loss != null ? record.refuse(lost(loss)) : failure;
+        record.mayHaveStopped = false;
     }
 
     Call startRelease(boolean isEager) {

@@ -43,7 +43,6 @@ final class LockRequest {
     final String name;
     final AtomicReference<Loss> loss = new AtomicReference<>();
     final Client client;
-    volatile boolean isAsynchronous;
     /**
      * Tells whether work may still be running under this lock, so that a closing client must wait for it. It is false
      * for a lock from acquireAsync() that is not used in a block.
@@ -140,7 +139,6 @@ final class LockRequest {
     }
 
     CompletableFuture<Lock> future() {
-        isAsynchronous = true;
         client.listeners.reserveThread();
         send(false);
         var answer = new CompletableFuture<Lock>();

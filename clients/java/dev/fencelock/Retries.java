@@ -46,11 +46,28 @@ final class Retries {
      * it instead of the original error.
      */
     private static final String CLOSED_BY_POOL = "Connection is closed";
+    private static final List<String> JTA_FAILED_COMMITS = List.of(
+        "jakarta.transaction.RollbackException", "javax.transaction.RollbackException",
+        "jakarta.transaction.HeuristicMixedException", "javax.transaction.HeuristicMixedException");
 
     private Retries() {}
 
     static boolean canHelp(Throwable error) {
-        return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX).anyMatch(Retries::isTransient);
+        return causesOf(error).flatMap(Retries::withReasonsOfFailedCommit).anyMatch(Retries::isTransient);
+    }
+
+    private static Stream<Throwable> causesOf(Throwable error) {
+        return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX);
+    }
+
+    /**
+     * JTA attaches the driver's error to that of a failed commit as a suppressed exception. Any other suppressed exception
+     * comes from a clean-up, and does not tell why the work failed.
+     */
+    private static Stream<Throwable> withReasonsOfFailedCommit(Throwable error) {
+        if (!JTA_FAILED_COMMITS.contains(error.getClass().getName()))
+            return Stream.of(error);
+        return Stream.of(error.getSuppressed()).flatMap(Retries::causesOf);
     }
 
     private static boolean isTransient(Throwable error) {

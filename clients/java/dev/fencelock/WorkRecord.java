@@ -15,6 +15,10 @@ final class WorkRecord {
      * so, the release must not report that the work is done.
      */
     volatile boolean isInDoubt;
+    /** Whether isValid() has returned false since the last extension, so that the work may have stopped early. */
+    volatile boolean mayHaveStopped;
+    /** Whether the work of a block has returned. A plain close() cannot know that, because it also runs after an error. */
+    volatile boolean hasReturned;
     /** The number of fenced transactions that are open, and can therefore still commit. */
     final AtomicInteger openFences = new AtomicInteger();
 
@@ -58,10 +62,12 @@ final class WorkRecord {
      * NOT_COMMITTED, because the work may have written without a fence.
      */
     FencelockException atRelease(LockLost lost) {
-        if (openFences.get() > 0 || isInDoubt)
+        if (openFences.get() > 0 || isInDoubt || mayHaveStopped)
             return lost.withCommit(commit());
         if (commit() != Commit.COMMITTED)
             return lost.withCommit(Commit.UNKNOWN);
+        if (!hasReturned)
+            return lost.withCommit(Commit.COMMITTED);
         return new LostAfterCommit(lost.getMessage() + ", but the fenced work is committed: do not repeat it",
             lost.loss().orElse(null));
     }

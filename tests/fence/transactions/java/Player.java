@@ -16,6 +16,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.concurrent.FutureTask;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
@@ -88,13 +89,7 @@ public class Player {
             case "block" -> {
                 Lock lock = clients.get("a").acquire(fields[2], Duration.ofMinutes(1));
                 locks.put(fields[1], lock);
-                if (fields.length > 3) {
-                    lock.runAndClose(unused -> sendReceipt());
-                } else {
-                    try (lock) {
-                        sendReceipt();
-                    }
-                }
+                lock.runAndClose(unused -> sendReceipt());
             }
             case "check" -> locks.get(fields[1]).check(Duration.ZERO);
             case "release" -> release(locks.get(fields[1]));
@@ -102,8 +97,11 @@ public class Player {
                 return String.valueOf(locks.get(fields[1]).token());
             }
             case "await_loss" -> {
-                while (locks.get(fields[1]).isValid(Duration.ZERO))
+                while (!locks.get(fields[1]).remaining().isZero())
                     Thread.sleep(5);
+            }
+            case "is_valid" -> {
+                return locks.get(fields[1]).isValid(Duration.ZERO) ? "1" : "0";
             }
             case "last_refusal" -> {
                 return latestRefusal.getMessage();
@@ -137,8 +135,11 @@ public class Player {
                 workThatIgnoresItsConnectionWarns();
                 if (!own.getMetaData().getDatabaseProductName().equals("SQLite"))
                     aLaterJoinNeedsAClaimedToken();
-                if (store == FenceStore.MYSQL)
+                if (store == FenceStore.MYSQL) {
                     aDriverThatFailsOverWritesNothingWithoutItsClaim();
+                    aSetThatWaitsForItsSecondNameSeesThatCommit();
+                }
+                onlyABlockThatHasFinishedSaysSo(clients.get(fields[1]));
                 return habits(Fence.of(locks.get(fields[1])));
             }
             default -> throw new IllegalArgumentException(fields[0]);
@@ -335,6 +336,50 @@ public class Player {
                     throw error;
             }
         }
+    }
+
+    static void aSetThatWaitsForItsSecondNameSeesThatCommit() throws Exception {
+        try (Connection earlier = dataSource.getConnection()) {
+            earlier.setAutoCommit(false);
+            Fence.of("set/2", 1).claim(earlier);
+            execute(earlier, "INSERT INTO payment VALUES (77)");
+            var later = new FutureTask<>(() -> Fence.of("set/1", 2).and(Fence.of("set/2", 2))
+                .call(dataSource, connection -> execute(connection, "SELECT count(*) FROM payment WHERE amount = 77")));
+            new Thread(later).start();
+            while (!later.isDone() && execute(earlier, "SELECT count(*) FROM information_schema.processlist "
+                + "WHERE info LIKE 'INSERT INTO fencelock_fence%' AND time >= 1").equals("0"))
+                Thread.sleep(20);
+            earlier.commit();
+            if (!later.get().equals("1"))
+                throw new IllegalStateException("the set has read an old snapshot");
+        }
+    }
+
+    static void commitAndLose(Client client, Lock lock) throws SQLException {
+        Fence.of(lock).run(own, connection -> execute(connection, "SELECT 1"));
+        client.forceRelease(lock.name(), lock.token(), "a test");
+    }
+
+    static void onlyABlockThatHasFinishedSaysSo(Client client) throws Exception {
+        Lock closed = client.acquire("closed", Duration.ZERO);
+        commitAndLose(client, closed);
+        try {
+            closed.close();
+            throw new IllegalStateException("close() has not reported the loss");
+        } catch (LockLost lost) {
+            if (lost.commit() != Commit.COMMITTED)
+                throw lost;
+        }
+        try {
+            client.acquire("extended", Duration.ZERO, new LockOptions().lease(Duration.ofMinutes(10))).runAndClose(lease -> {
+                if (!lease.isValid(Duration.ofHours(1)))
+                    lease.extend(Duration.ofHours(2));
+                commitAndLose(client, lease);
+            });
+        } catch (LostAfterCommit finished) {
+            return;
+        }
+        throw new IllegalStateException("the block has not reported the loss");
     }
 
     static void aLaterJoinNeedsAClaimedToken() throws SQLException {

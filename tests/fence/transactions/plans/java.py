@@ -5,5 +5,6 @@ DRIVERS = [
     ("manual", PG + MY, True, []), ("manual", LITE, False, []), ("source", ALL, False, []),
 ]
 RETRYING = ["source"]
+HAS_IS_VALID = True
 PLAIN = [("connection", PG + MY), ("source", PG)]
 CLAIMING = [("spring", ALL, []), ("source", ALL, []), ("prepared", PG + MY, [])]

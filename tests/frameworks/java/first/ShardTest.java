@@ -1,6 +1,8 @@
 package first;
 
 import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertThrows;
+import static org.junit.Assert.assertTrue;
 
 import dev.fencelock.Client;
 import dev.fencelock.spring.Locked;
@@ -10,7 +12,9 @@ import javax.sql.DataSource;
 import org.aspectj.lang.ProceedingJoinPoint;
 import org.aspectj.lang.annotation.Around;
 import org.aspectj.lang.annotation.Aspect;
+import org.aspectj.lang.annotation.Before;
 import org.junit.Test;
+import org.junit.function.ThrowingRunnable;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.context.annotation.Bean;
@@ -20,7 +24,9 @@ import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.embedded.EmbeddedDatabaseBuilder;
 import org.springframework.jdbc.datasource.embedded.EmbeddedDatabaseType;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** An aspect chooses the shard of a locked method. */
 public class ShardTest {
@@ -47,12 +53,52 @@ public class ShardTest {
 
     @Aspect static class Unordered extends Choice {}
 
+    /** Chooses nothing, and must run after the claim. */
+    abstract static class Audit {
+        @Around("within(first.ShardTest.Notes)")
+        public Object audit(ProceedingJoinPoint call) throws Throwable {
+            assertTrue(TransactionSynchronizationManager.isActualTransactionActive());
+            return call.proceed();
+        }
+    }
+
+    @Aspect static class UnorderedAudit extends Audit {}
+
+    @Aspect @Order(Integer.MAX_VALUE) static class InnermostAudit extends Audit {}
+
+    @Aspect
+    static class Elsewhere {
+        @Before("execution(* first.ShardTest.Notes.unlocked())")
+        public void note() {}
+    }
+
+    @EnableTransactionManagement(order = -1, proxyTargetClass = true)
+    static class TransactionsFirst {}
+
+    @EnableAutoConfiguration
+    static class Unsharded {
+        @Bean
+        Client fencelock() {
+            return NewcomerTest.fencelock();
+        }
+
+        @Bean(destroyMethod = "")
+        DataSource shards() {
+            return first;
+        }
+    }
+
     static class Notes {
         @Autowired DataSource shards;
 
         @Locked(name = "notes", waitFor = "1m")
         @Transactional
         public String usedDatabase() {
+            return nameOf(shards);
+        }
+
+        @Transactional
+        public String unlocked() {
             return nameOf(shards);
         }
     }
@@ -84,7 +130,11 @@ public class ShardTest {
     }
 
     static String databaseBehind(Class<?> aspect) {
-        try (var spring = SchemaTest.start(List.of(Sharded.class, Notes.class, aspect))) {
+        return databaseOf(Sharded.class, Notes.class, aspect);
+    }
+
+    static String databaseOf(Class<?>... beans) {
+        try (var spring = SchemaTest.start(List.of(beans))) {
             return spring.getBean(Notes.class).usedDatabase();
         }
     }
@@ -95,7 +145,25 @@ public class ShardTest {
     }
 
     @Test
-    public void controlAnUnorderedOneComesTooLate() {
-        assertEquals(nameOf(first), databaseBehind(Unordered.class));
+    public void controlWithoutTheLockAnUnorderedAspectChooses() {
+        try (var spring = SchemaTest.start(List.of(Sharded.class, Notes.class, Unordered.class))) {
+            assertEquals(nameOf(second), spring.getBean(Notes.class).unlocked());
+        }
+    }
+
+    @Test
+    public void anAspectThatWouldChooseTooLateIsRefused() {
+        for (ThrowingRunnable call : List.<ThrowingRunnable>of(() -> databaseBehind(Unordered.class),
+            () -> databaseOf(TransactionsFirst.class, Sharded.class, Notes.class, Ordered.class))) {
+            String message = assertThrows(IllegalStateException.class, call).getMessage();
+            assertTrue(message, message.contains("@Order(0)") && message.contains("@Order(Ordered.LOWEST_PRECEDENCE)"));
+        }
+    }
+
+    @Test
+    public void aspectsThatCannotChooseStillRun() {
+        assertEquals(nameOf(first), databaseBehind(InnermostAudit.class));
+        assertEquals(nameOf(first), databaseBehind(Elsewhere.class));
+        assertEquals(nameOf(first), databaseOf(Unsharded.class, Notes.class, UnorderedAudit.class));
     }
 }

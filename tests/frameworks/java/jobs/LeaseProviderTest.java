@@ -23,20 +23,8 @@ import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.support.AbstractBeanDefinition;
 import org.springframework.context.support.GenericApplicationContext;
 
-/** All cases of ProviderTest with leases, and the cases in which a lease differs from a session. */
-public class LeaseProviderTest extends ProviderTest {
-    @Override
-    FencelockProvider providerOf(Client client) {
-        return FencelockProvider.withLeases(client);
-    }
-
-    /** The holder of a lease is not notified. */
-    @Override
-    void forceRelease() {
-        node.lose(name);
-        assertThrows(LockLost.class, () -> currentLock().extend(HOUR));
-    }
-
+/** What a job's lease does in outages and at shutdown. */
+public class LeaseProviderTest extends ProviderCase {
     static Client impatient(Link link) {
         return new Client(new ClientOptions().endpoints(link.endpoint()).ttl(ofSeconds(3)).timeout(ofSeconds(3)));
     }
@@ -50,17 +38,6 @@ public class LeaseProviderTest extends ProviderTest {
                 other.acquire("session", Client.FOREVER).close();
                 assertTrue(provider.lock(job(HOUR, ZERO)).isEmpty());
                 currentLock().check(ZERO);
-            });
-        }
-    }
-
-    @Test
-    public void controlWithoutALeaseAnOutageFreesTheJob() throws Throwable {
-        try (var link = new Link(node.endpoints()); var cutOff = impatient(link)) {
-            run(new FencelockProvider(cutOff), HOUR, () -> {
-                link.cut();
-                awaitRelease();
-                assertFalse(currentLock().isValid(ZERO));
             });
         }
     }

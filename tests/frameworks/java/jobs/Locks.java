@@ -16,6 +16,4 @@ import org.springframework.scheduling.annotation.EnableScheduling;
 
 // RECIPE provider
 
-// RECIPE session provider
-
 // RECIPE released provider

@@ -36,7 +36,7 @@ public class PrefixTest {
     }
 
     @Test(timeout = 200_000)
-    public void controlWithoutAPrefixTheSecondServiceSkipsItsJob() {
+    public void controlWithAnEmptyPrefixTheSecondServiceSkipsItsJob() {
         assertEquals(List.of("cleanup"), runsOf(Locks.class, Locks.class, Locks.class, Locks.class));
     }
 }

@@ -13,98 +13,22 @@ import java.time.Instant;
 import java.util.List;
 import java.util.concurrent.*;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.logging.Logger;
 import java.util.stream.Stream;
 import net.javacrumbs.shedlock.core.*;
-import net.javacrumbs.shedlock.core.LockingTaskExecutor.Task;
 import net.javacrumbs.shedlock.support.KeepAliveLockProvider;
 import net.javacrumbs.shedlock.support.LockException;
 import org.junit.*;
-import org.junit.rules.TestName;
-import org.junit.rules.Timeout;
 
-/** What ShedLock expects of a provider, and what ours adds. Each test has a lock with its own name. */
-public class ProviderTest {
-    static final Duration HOUR = Duration.ofHours(1);
-    static final Logger log = Logger.getLogger("dev.fencelock");
-    static TestNode node;
-    static Client other;
-
-    @Rule
-    public Timeout patience = Timeout.seconds(200);
-    @Rule
-    public TestName test = new TestName();
-    final Client client = connect();
-    final FencelockProvider provider = providerOf(client);
-    final BlockingQueue<String> warnings = new LinkedBlockingQueue<>();
-    String name;
-
-    /** A test that waits for this timeout fails. */
-    static Client connect() {
-        return new Client(new ClientOptions().endpoints(node.endpoints()).ttl(HOUR).timeout(HOUR));
-    }
-
-    FencelockProvider providerOf(Client client) {
-        return new FencelockProvider(client);
-    }
-
-    void forceRelease() {
-        node.lose(name);
-    }
-
-    @BeforeClass
-    public static void start() {
-        node = TestNode.start();
-        other = connect();
-    }
-
-    @Before
-    public void listen() {
-        name = test.getMethodName();
-        log.setFilter(entry -> !entry.getMessage().contains(name) || !warnings.add(entry.getMessage())); // not an earlier test's
-    }
-
-    @After
-    public void disconnect() {
-        client.close();
-        log.setFilter(null);
-    }
-
-    @AfterClass
-    public static void stop() {
-        other.close();
-        node.close();
-    }
-
-    LockConfiguration job(Duration atMost, Duration atLeast) {
-        return new LockConfiguration(Instant.now(), name, atMost, atLeast);
-    }
-
-    SimpleLock lock(Duration atMost, Duration atLeast) {
-        return provider.lock(job(atMost, atLeast)).orElseThrow();
-    }
-
-    void run(LockProvider through, Duration atMost, Task work) throws Throwable {
-        new DefaultLockingTaskExecutor(through).executeWithLock(work, job(atMost, ZERO));
-    }
-
-    void assertHeldFor(Duration time) {
-        assertThrows(LockTimeout.class, () -> other.acquire(name, time));
-    }
-
-    void awaitRelease() throws InterruptedException {
-        other.acquire(name, Client.FOREVER).close();
-    }
-
+/** What ShedLock expects of a provider, and what ours adds. */
+public class ProviderTest extends ProviderCase {
     @Test
-    public void aPrefixIsPartOfTheNameAndKeepsTheForm() throws Throwable {
-        FencelockProvider billing = provider.withPrefix("replaced/").withPrefix("billing/");
+    public void aPrefixIsPartOfTheName() throws Throwable {
+        FencelockProvider billing = FencelockProvider.withLeases(client).withPrefix("billing/");
         run(provider, HOUR, () -> {
             Lock plain = currentLock();
             SimpleLock job = billing.lock(job(HOUR, ZERO)).orElseThrow().extend(HOUR, ZERO).orElseThrow();
             assertEquals(List.of(name, "billing/" + name), List.of(plain.name(), currentLock().name()));
-            assertEquals(plain.leaseId().isEmpty(), currentLock().leaseId().isEmpty());
-            assertTrue(providerOf(other).withPrefix("billing/").lock(job(HOUR, ZERO)).isEmpty());
+            assertTrue(FencelockProvider.withLeases(other).withPrefix("billing/").lock(job(HOUR, ZERO)).isEmpty());
             job.unlock();
         });
         assertEquals(List.of(), other.describe("billing/" + name).holders());
@@ -112,10 +36,17 @@ public class ProviderTest {
 
     @Test
     public void aPrefixThatWouldSeparateNothingIsRefused() {
-        for (String prefix : new String[] {null, "", " ", "${spring.application.name}/", "jobs/${service:billing}/"}) {
-            String message = assertThrows(InvalidArgument.class, () -> provider.withPrefix(prefix)).getMessage();
-            assertTrue(message, message.contains(prefix == null || prefix.isBlank() ? "must not be empty" : prefix));
+        for (String prefix : new String[] {null, " ", "${spring.application.name}/", "jobs/${service:billing}/"}) {
+            String message = assertThrows(InvalidArgument.class, () -> FencelockProvider.withLeases(client).withPrefix(prefix))
+                .getMessage();
+            assertTrue(message, message.contains(prefix == null || prefix.isBlank() ? "white space" : prefix));
         }
+    }
+
+    @Test
+    public void thereIsNoProviderWithoutALeaseAndAChosenPrefix() {
+        assertEquals(0, FencelockProvider.class.getConstructors().length);
+        assertFalse(LockProvider.class.isInstance(FencelockProvider.withLeases(client)));
     }
 
     @Test

@@ -4,7 +4,7 @@ import jpa.Model.*;
 import org.junit.After;
 import org.junit.Test;
 
-/** If the check itself fails, fence() refuses and says so, and claim() logs that and commits. */
+/** If the check itself fails, fence() refuses and says so. */
 public class FailedWatchTest extends Request {
     @After
     public void repair() {
@@ -43,10 +43,10 @@ public class FailedWatchTest extends Request {
     }
 
     void assertCannotWatch(String cause, Runnable work) {
-        assertFinding("CANNOT_WATCH", "cannot check .* with Hibernate .*" + cause, () -> fenced(() -> {
+        assertRefused("CANNOT_WATCH", "cannot check .* with Hibernate .*" + cause, () -> fenced(() -> {
             account(1).debit();
             work.run();
         }));
-        assertBalances(refuses() ? 100 : 70, 100);
+        assertBalances(100, 100);
     }
 }

@@ -111,7 +111,5 @@ public class LoadedAgainTest extends Request {
             assertEquals(3 * count, statistics.getPrepareStatementCount());
             assertStored(count, "SELECT count(*) FROM account WHERE balance = 70");
         }
-        if (!refuses())
-            assertLogged("WARNING .*only the last 1000");
     }
 }

@@ -18,13 +18,13 @@ public class LostChangeTest extends Request {
 
     @Test
     public void aTransferThatLoadsBetweenItsClaims() {
-        assertFinding("DETACHED_ENTITY", "Account 1 .*'balance' would be lost. Load it again", () -> fenced(() -> {
+        assertRefused("DETACHED_ENTITY", "Account 1 .*'balance' would be lost. Load it again", () -> fenced(() -> {
             Account from = account(1);
             claim(2);
             from.debit();
             account(2).balance += 30;
         }));
-        assertBalances(100, refuses() ? 100 : 130);
+        assertBalances(100, 100);
     }
 
     @Test
@@ -38,7 +38,7 @@ public class LostChangeTest extends Request {
                 entities.flush();
             }
         }));
-        assertStored(refuses() ? 200 : 140, "SELECT sum(balance) FROM account");
+        assertStored(200, "SELECT sum(balance) FROM account");
     }
 
     @Test
@@ -118,11 +118,9 @@ public class LostChangeTest extends Request {
             old.paid = true;
         });
         assertLost("paid", attempt);
-        if (refuses()) {
-            assertRefused("DETACHED_ENTITY", "cannot claim again", attempt);
-            assertRefused("DETACHED_ENTITY", "cannot claim again", () -> fenced(() -> invoice(1).pay()));
-            assertBalances(100, 100);
-        }
+        assertRefused("DETACHED_ENTITY", "cannot claim again", attempt);
+        assertRefused("DETACHED_ENTITY", "cannot claim again", () -> fenced(() -> invoice(1).pay()));
+        assertBalances(100, 100);
     }
 
     @Test

@@ -92,10 +92,7 @@ public class MappingTest extends Request {
         Stock old = entities.getReference(Stock.class, new Place(1, 2));
         try {
             fenced(old::reset);
-            if (log.isEmpty())
-                assertStored(0, "SELECT amount FROM stock");
-            else
-                assertLogged("SEVERE .*'amount' would be lost");
+            assertStored(0, "SELECT amount FROM stock");
         } catch (LazyInitializationException | TransactionSystemException refused) {
             assertStored(5, "SELECT amount FROM stock");
         }

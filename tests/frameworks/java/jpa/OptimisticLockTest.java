@@ -44,7 +44,7 @@ public class OptimisticLockTest extends Request {
     }
 
     void assertLockIsFound(Runnable lock) {
-        assertFinding("PENDING_CHANGES", "Versioned 1 has the lock mode OPTIMISTIC", () -> transact(() -> {
+        assertRefused("PENDING_CHANGES", "Versioned 1 has the lock mode OPTIMISTIC", () -> transact(() -> {
             lock.run();
             claim(1);
         }));
@@ -57,6 +57,6 @@ public class OptimisticLockTest extends Request {
             old.paid = true;
             account(1).debit();
         }));
-        assertBalances(refuses() ? 100 : 70, 100);
+        assertBalances(100, 100);
     }
 }

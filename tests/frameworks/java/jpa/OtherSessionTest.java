@@ -14,7 +14,7 @@ public class OtherSessionTest extends Request {
         fenced(() -> account(1).debit());
         old.note = "seen";
         assertOutdated("balance", () -> transact(() -> saveInNewTransaction(old)));
-        assertBalances(refuses() ? 70 : 100, 100);
+        assertBalances(70, 100);
     }
 
     @Test
@@ -23,7 +23,7 @@ public class OtherSessionTest extends Request {
         fenced(() -> account(1).debit());
         old.note = "seen";
         assertOutdated("balance", () -> CompletableFuture.runAsync(() -> saveInNewTransaction(old)).join());
-        assertBalances(refuses() ? 70 : 100, 100);
+        assertBalances(70, 100);
     }
 
     @Test

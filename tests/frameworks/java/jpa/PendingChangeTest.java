@@ -96,16 +96,11 @@ public class PendingChangeTest extends Request {
         assertEquals(List.of(), log);
     }
 
-    /** The deprecated form refuses only what Hibernate reports, because a program may save the parent after the claim. */
     void assertFound(String property, Runnable change) {
         transactions.executeWithoutResult(status -> {
             status.setRollbackOnly();
             change.run();
-            try {
-                assertFinding("PENDING_CHANGES", "'" + property + "'", () -> claim(1));
-            } catch (FenceException ofDeprecatedForm) {
-                assertEquals("PENDING_CHANGES", ofDeprecatedForm.reason());
-            }
+            assertRefused("PENDING_CHANGES", "'" + property + "'", () -> claim(1));
         });
     }
 }

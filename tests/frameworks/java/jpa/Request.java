@@ -16,8 +16,6 @@ import jpa.Model.*;
 import org.hibernate.engine.spi.ManagedEntity;
 import org.junit.After;
 import org.junit.Before;
-import org.junit.runner.RunWith;
-import org.junit.runners.Parameterized;
 import org.springframework.data.jpa.repository.support.SimpleJpaRepository;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.*;
@@ -26,10 +24,9 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.transaction.support.TransactionTemplate;
 
 /**
- * Each test is a web request with open-in-view, and runs with SpringFence.fence and with the deprecated SpringFence.claim.
+ * Each test is a web request with open-in-view.
  * Accounts 1 and 2 each have a balance of 100, and an open invoice of 30. An "old" entity was loaded before a claim.
  */
-@RunWith(Parameterized.class)
 public abstract class Request {
     static final boolean IS_ENHANCED = Boolean.getBoolean("enhanced");
     static final HikariDataSource pool = new HikariDataSource();
@@ -39,15 +36,8 @@ public abstract class Request {
     static final JdbcTemplate jdbc = new JdbcTemplate(pool);
     static final Logger logger = Logger.getLogger("dev.fencelock");
 
-    @Parameterized.Parameter
-    public String form;
     final List<String> log = new ArrayList<>();
     EntityManager view;
-
-    @Parameterized.Parameters(name = "{0}")
-    public static List<String> forms() {
-        return List.of("fence", "claim");
-    }
 
     static EntityManagerFactory createTables() {
         assertEquals(IS_ENHANCED, ManagedEntity.class.isAssignableFrom(Account.class));
@@ -96,16 +86,8 @@ public abstract class Request {
             INSERT INTO document_remarks VALUES (1, 'x')""".formatted(accounts));
     }
 
-    boolean refuses() {
-        return form.equals("fence");
-    }
-
-    @SuppressWarnings("deprecation")
     void claim(int account) {
-        if (refuses())
-            SpringFence.fence(Fence.of("account/" + account, 5));
-        else
-            SpringFence.claim(Fence.of("account/" + account, 5));
+        SpringFence.fence(Fence.of("account/" + account, 5));
     }
 
     static void transact(Runnable work) {
@@ -196,21 +178,11 @@ public abstract class Request {
         log.clear();
     }
 
-    /** fence() must refuse the program. claim() must run it, and log an error. */
-    void assertFinding(String reason, String pattern, Runnable program) {
-        if (refuses()) {
-            assertRefused(reason, pattern, program);
-        } else {
-            program.run();
-            assertLogged("SEVERE .*" + pattern);
-        }
-    }
-
     void assertLost(String property, Runnable program) {
-        assertFinding("DETACHED_ENTITY", "'" + property + "' would be lost", program);
+        assertRefused("DETACHED_ENTITY", "'" + property + "' would be lost", program);
     }
 
     void assertOutdated(String property, Runnable program) {
-        assertFinding("DETACHED_ENTITY", "overwrite a newer value of '" + property + "'", program);
+        assertRefused("DETACHED_ENTITY", "overwrite a newer value of '" + property + "'", program);
     }
 }

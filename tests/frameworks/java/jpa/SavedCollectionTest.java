@@ -64,7 +64,7 @@ public class SavedCollectionTest extends Request {
     public void aSecondSaveWouldInsertTheChildAgain() {
         saveAfter(old::addLine);
         assertOutdated("lines", () -> saveAfter(old::debit));
-        assertStored(refuses() ? 1 : 2, "SELECT count(*) FROM line");
+        assertStored(1, "SELECT count(*) FROM line");
     }
 
     @Test

@@ -18,7 +18,7 @@ public class SavedEntityTest extends Request {
             save(old.account);
             save(old);
         }));
-        assertBalances(refuses() ? 60 : 70, 100);
+        assertBalances(60, 100);
     }
 
     @Test
@@ -26,7 +26,7 @@ public class SavedEntityTest extends Request {
         Invoice old = invoice(1);
         rivalPays(1);
         assertOutdated("paid", () -> fenced(() -> debitAndMark(old)));
-        assertBalances(refuses() ? 70 : 40, 100);
+        assertBalances(70, 100);
     }
 
     @Test
@@ -181,7 +181,7 @@ public class SavedEntityTest extends Request {
     public void aDeletedRow() {
         Invoice old = invoice(1);
         rival("DELETE FROM invoice");
-        assertFinding("DETACHED_ENTITY", "restore a deleted row", () -> fenced(() -> debitAndMark(old)));
+        assertRefused("DETACHED_ENTITY", "restore a deleted row", () -> fenced(() -> debitAndMark(old)));
     }
 
     @Test
@@ -225,7 +225,7 @@ public class SavedEntityTest extends Request {
             old.empty();
             save(old);
         }));
-        assertBalances(refuses() ? 60 : 0, 100);
+        assertBalances(60, 100);
     }
 
     @Test
@@ -249,11 +249,9 @@ public class SavedEntityTest extends Request {
         Account old = account(1);
         rivalLeaves60();
         assertOutdated("balance", () -> fenced(() -> debitAndSave(old)));
-        if (refuses()) {
-            assertOutdated("balance", () -> fenced(() -> debitAndSave(old)));
-            fenced(() -> debitAndSave(account(1)));
-            assertBalances(30, 100);
-        }
+        assertOutdated("balance", () -> fenced(() -> debitAndSave(old)));
+        fenced(() -> debitAndSave(account(1)));
+        assertBalances(30, 100);
     }
 
     static void debitAndSave(Account account) {

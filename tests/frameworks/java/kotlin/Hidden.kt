@@ -48,3 +48,31 @@ open class InlinedUnderLock {
 open class Runner {
     @Bean @Locked(name = ["a"], waitFor = "1m") open fun work(client: dev.fencelock.Client) = Runnable { println(client) }
 }
+
+@Transactional
+open class AllowedValueClass : Function<Long, OrderId> {
+    @Locked(name = ["a"], waitFor = "1m", allowUnverified = true)
+    override fun apply(id: Long) = OrderId(LockedMethods.currentLock().token())
+}
+
+@Transactional
+open class AllowedInlinedOnThis {
+    @Locked(name = ["a"], waitFor = "1m", allowUnverified = true)
+    open fun work(id: Long) = id
+    open fun all() = listOf(1L, 2L).sortedBy { work(it) }
+}
+
+@Transactional
+open class AllowedInlinedOnProxy {
+    @Autowired @Lazy lateinit var self: AllowedInlinedOnProxy
+    @Locked(name = ["a"], waitFor = "1m", allowUnverified = true)
+    open fun work(id: Long) = id
+    open fun all() = listOf(1L, 2L).sortedBy { self.work(it) }
+}
+
+@Transactional
+open class AllowedInlinedUnderLock {
+    @Locked(name = ["a"], waitFor = "1m", allowUnverified = true)
+    open fun work(id: Long) = id
+    @Locked(name = ["a"], waitFor = "1m") open fun all() = listOf(1L, 2L).sortedBy { work(it) }
+}

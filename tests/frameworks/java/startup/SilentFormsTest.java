@@ -24,7 +24,7 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.transaction.annotation.Transactional;
 
-/** What certainly runs without its lock is refused, and what may be right starts with one warning. */
+/** What may run without its lock is refused. What may also be right starts with allowUnverified. */
 public class SilentFormsTest {
     final Logger logger = Logger.getLogger("dev.fencelock");
     final List<String> warnings = new ArrayList<>();
@@ -42,10 +42,6 @@ public class SilentFormsTest {
 
     static AnnotationConfigApplicationContext start(Class<?> bean) {
         return new AnnotationConfigApplicationContext(PlainSpring.class, bean);
-    }
-
-    void assertWarned(String words) {
-        assertTrue(warnings.toString(), warnings.size() == 1 && warnings.remove(0).contains(words));
     }
 
     @Transactional
@@ -71,8 +67,21 @@ public class SilentFormsTest {
     }
 
     @Transactional
-    static class WorkingInItsBody {
+    static class WorkingLater {
         @Bean @Locked(name = "a", waitFor = "1m")
+        public Thread work() {
+            return new Thread(LockedMethods::currentLock);
+        }
+    }
+
+    @Test
+    public void aBeanMethodThatMayWorkLaterIsRefused() {
+        assertRefused("add allowUnverified = true", PlainSpring.class, WorkingLater.class);
+    }
+
+    @Transactional
+    static class WorkingInItsBody {
+        @Bean @Locked(name = "a", waitFor = "1m", allowUnverified = true)
         public Supplier<String> work() {
             String name = LockedMethods.currentLock().name();
             return () -> name;
@@ -89,7 +98,6 @@ public class SilentFormsTest {
         try (var spring = start(WorkingInItsBody.class)) {
             assertEquals("a", spring.getBean("work", Supplier.class).get());
             assertEquals("b", spring.getBean("value"));
-            assertWarned("work that the Supplier does later");
         }
     }
 
@@ -101,23 +109,24 @@ public class SilentFormsTest {
     }
 
     @Test
-    public void aValueClassBehindAGenericInterfaceIsLockedOrReported() throws Exception {
+    public void aValueClassBehindAGenericInterfaceIsLockedOrRefused() throws Exception {
         for (String locked : List.of("older.Generic", "startup.Generic", "startup.ValueClass"))
             callThroughInterface(locked);
-        var unlocked = assertThrows(IllegalStateException.class, () -> callThroughInterface("older.ValueClass"));
-        assertTrue(unlocked.getMessage().contains("not in a @Locked method"));
-        assertWarned("Use a data class");
-        var refusal = assertThrows(RuntimeException.class, () -> start(Class.forName("startup.NamedValueClass")));
-        assertTrue(refusal.getMessage(), refusal.getMessage().contains("Use a data class"));
+        for (String bean : List.of("older.ValueClass", "startup.NamedValueClass")) {
+            var refusal = assertThrows(RuntimeException.class, () -> start(Class.forName(bean)));
+            assertTrue(refusal.getMessage(), refusal.getMessage().contains("Use a data class"));
+        }
+        start(Class.forName("older.AllowedValueClass")).close();
     }
 
     @Test
-    public void aCallInAnInlinedLambdaIsRefusedUnlessItMayHaveTheLock() throws Exception {
+    public void aCallInAnInlinedLambdaIsRefusedUnlessItMayHaveTheLockAndIsAllowed() throws Exception {
         for (String version : List.of("startup", "older")) {
             assertRefused("another bean", PlainSpring.class, Class.forName(version + ".InlinedOnThis"));
-            for (String bean : List.of(".InlinedOnProxy", ".InlinedUnderLock")) {
-                start(Class.forName(version + bean)).close();
-                assertWarned("another bean");
+            assertRefused("another bean", PlainSpring.class, Class.forName(version + ".AllowedInlinedOnThis"));
+            for (String bean : List.of("InlinedOnProxy", "InlinedUnderLock")) {
+                assertRefused("add allowUnverified = true", PlainSpring.class, Class.forName(version + "." + bean));
+                start(Class.forName(version + ".Allowed" + bean)).close();
             }
         }
     }

@@ -32,29 +32,6 @@ public class Player {
         <T> List<T> list(String name) { return (List<T>) get(name); }
     }
 
-    static class Work {
-        volatile boolean isStopped, isDone;
-    }
-
-    static class Candidate {
-        volatile Election election;
-        volatile Work work;
-        volatile boolean hasGivenUp;
-
-        /** 0: with any token. */
-        boolean leads(long token) {
-            return election == null || election.isLeader(ZERO) && (token == 0 || token == election.token());
-        }
-
-        void stopWork(boolean waits) {
-            Work stopped = work;
-            if (stopped == null)
-                return;
-            stopped.isStopped = true;
-            pauseWhile(20, () -> waits && !stopped.isDone);
-        }
-    }
-
     /** Enough for JSON without escapes or fractions. */
     static final Pattern TOKEN = Pattern.compile("\"[^\"]*\"|[\\[\\]{}]|[-\\w]+");
     static final int CLOSED = -14;
@@ -62,7 +39,7 @@ public class Player {
     static final ScheduledExecutorService timers = Executors.newSingleThreadScheduledExecutor();
 
     final String prefix;
-    final Map<String, Candidate> candidates = new ConcurrentHashMap<>();
+    final Map<String, Election> elections = new ConcurrentHashMap<>();
     final Client client;
     volatile boolean isAborted;
 
@@ -165,16 +142,14 @@ public class Player {
     }
 
     void giveUp(Step step) throws InterruptedException {
-        Candidate candidate = candidates.get(step.text("name"));
-        if (candidate == null || candidate.election == null)
+        Election election = elections.get(step.text("name"));
+        if (election == null)
             return;
         span(step.text("do"), Map.of("of", step.text("name")), (key, last) -> {
-            candidate.hasGivenUp = true;
-            candidate.stopWork(true);
             if (step.text("do").equals("resign"))
-                candidate.election.resign();
+                election.resign();
             else
-                candidate.election.close();
+                election.close();
         });
     }
 
@@ -289,38 +264,11 @@ public class Player {
     }
 
     void elect(Step step) throws InterruptedException {
-        String name = step.text("name"), style = step.text("style");
-        var candidate = new Candidate();
-        Map<String, Object> of = Map.of("of", name);
+        String name = step.text("name");
         var options = new ElectionOptions().maxHold(step.time("max_hold"))
-            .onElected(token -> listen("on_elected", Map.of("of", name, "token", token, "is_valid", candidate.leads(token)), step,
-                () -> startWork(step, candidate, token)))
-            .onDeposed(cause -> listen("on_deposed", of, step, style.equals("thread") ? () -> candidate.stopWork(true) : () -> {}))
-            .onLoss(loss -> listen("on_loss", of, step, style.equals("inside") ? () -> candidate.stopWork(false) : () -> {}))
-            .onError(error -> listen("on_error", of, step, () -> {}));
-        candidates.put(name, candidate);
-        span("elect", Map.of("of", name, "style", style, "max_hold", step.get("max_hold")),
-            (key, last) -> candidate.election = client.election(prefix + "/" + name, options));
-    }
-
-    void startWork(Step step, Candidate candidate, long token) {
-        Work work = candidate.work = new Work();
-        if (step.text("style").equals("thread"))
-            new Thread(() -> lead(step, candidate, work, token)).start();
-        else
-            lead(step, candidate, work, token);
-    }
-
-    void lead(Step step, Candidate candidate, Work work, long token) {
-        String key = "work" + lastNumber.incrementAndGet();
-        double until = seconds() + step.number("ms") / 1e3;
-        BooleanSupplier isLost = () ->
-            step.text("style").equals("poll") && !candidate.leads(0) || candidate.hasGivenUp && !candidate.leads(token);
-        log("begin", key, Map.of("what", "work", "of", step.text("name"), "token", token));
-        pauseWhile(step.number("poll"), () -> !work.isStopped && !isLost.getAsBoolean() && !isAborted && seconds() < until);
-        pause(step.number("cleanup"));
-        log("end", key, Map.of());
-        work.isDone = true;
+            .onError(error -> listen("on_error", Map.of("of", name), step, () -> {}));
+        span("elect", Map.of("of", name, "max_hold", step.get("max_hold")),
+            (key, last) -> elections.put(name, client.election(prefix + "/" + name, options)));
     }
 
     static Object parse(Deque<String> tokens) {

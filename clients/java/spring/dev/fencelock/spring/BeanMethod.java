@@ -31,10 +31,8 @@ final class BeanMethod extends ClassVisitor {
         this.method = method;
     }
 
-    /**
-     * Throws if the method's work certainly runs without the lock. If it only might, adds a warning to {@code doubts}.
-     */
-    static void check(Method method, Set<String> doubts) {
+    /** Throws if the method's work may run without the lock. */
+    static void check(Method method) {
         if (!LockedMethod.has(method, "org.springframework.context.annotation.Bean")
             || BeanUtils.isSimpleValueType(method.getReturnType()) || method.getReturnType() == void.class)
             return;
@@ -43,7 +41,7 @@ final class BeanMethod extends ClassVisitor {
             + "to a method of a service";
         if (new BeanMethod(method).onlyCreatesLambda())
             throw LockedMethod.refusal(method, problem);
-        doubts.add(LockedMethod.titleOf(method) + " " + problem);
+        LockedMethod.refuseUnverified(method, problem, "the method does all protected work before it returns");
     }
 
     private boolean onlyCreatesLambda() {

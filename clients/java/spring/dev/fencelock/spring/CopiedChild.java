@@ -11,14 +11,12 @@ import org.hibernate.persister.entity.EntityPersister;
  * ignores later changes to the original object. This class detects such changes.
  */
 final class CopiedChild {
-    final Strictness strictness;
     private final SessionImplementor session;
     private final Object child;
     private final EntityPersister persister;
     private List<Object> settled;
 
-    CopiedChild(SessionImplementor session, Object child, Strictness strictness) {
-        this.strictness = strictness;
+    CopiedChild(SessionImplementor session, Object child) {
         this.session = session;
         this.child = child;
         persister = session.getEntityPersister(null, child);

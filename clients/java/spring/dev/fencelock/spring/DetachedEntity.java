@@ -20,7 +20,6 @@ import org.hibernate.type.SetType;
  * detect changes that would be lost and merges that would overwrite newer data.
  */
 final class DetachedEntity {
-    final Strictness strictness;
     private final SessionImplementor session;
     private final Object entity;
     private final Object id;
@@ -43,8 +42,7 @@ final class DetachedEntity {
     /** The name of a property that was changed outside a transaction and has not been saved since, or null. */
     private String unsavedProperty;
 
-    DetachedEntity(SessionImplementor session, Object entity, EntityEntry entry, Strictness strictness) {
-        this.strictness = strictness;
+    DetachedEntity(SessionImplementor session, Object entity, EntityEntry entry) {
         this.session = session;
         this.entity = entity;
         id = entry.getId();
@@ -80,7 +78,7 @@ final class DetachedEntity {
 
     synchronized void afterClose() {
         if (unsavedProperty != null)
-            Strictness.LOGGER.log(System.Logger.Level.WARNING,
+            System.getLogger("dev.fencelock").log(System.Logger.Level.WARNING,
                 refusal("no later transaction has saved its new value of '" + unsavedProperty + "'").getMessage());
     }
 

@@ -18,12 +18,42 @@ import net.javacrumbs.shedlock.support.LockException;
 
 /**
  * A lock provider for ShedLock, with or without Spring. A job fences its writes with {@link #currentLock}.
- * If you are migrating from another provider, use {@link #withLeases} and {@link #withPrefix}.
+ * Create it with {@code FencelockProvider.withLeases(client).withPrefix("billing/")}.
  *
  * <p>The provider never interrupts a job. When a job loses its lock or outlasts {@code lockAtMostFor}, the provider logs a
  * warning to the {@code System.Logger} "dev.fencelock", and the job's next claim or check throws LockLost.
  */
 public final class FencelockProvider implements ExtensibleLockProvider {
+    /** The result of {@link #withLeases}. It is not a provider until you choose the prefix of its lock names. */
+    public static final class NeedsPrefix {
+        private final Client client;
+
+        private NeedsPrefix(Client client) {
+            this.client = client;
+        }
+
+        /**
+         * Returns a provider whose locks are named {@code prefix} followed by the job's name.
+         *
+         * <p>All clients of a cluster share its lock names, so two services with the same prefix skip each other's jobs of the
+         * same name. Give each service its own prefix, such as {@code "billing/"}. Fences and access rules see the whole name.
+         *
+         * <p>Do not change a prefix in a rolling deploy, because old and new replicas would not exclude each other. A service
+         * whose locks have no prefix keeps their names with {@code ""}.
+         *
+         * @throws InvalidArgument if the prefix is null or only white space, or contains an unexpanded <code>${...}</code>
+         */
+        public FencelockProvider withPrefix(String prefix) {
+            if (prefix == null || prefix.isBlank() && !prefix.isEmpty())
+                throw new InvalidArgument("prefix", "prefix must not be null or white space: pass the service's name, as in "
+                    + "\"billing/\"");
+            if (prefix.contains("${"))
+                throw new InvalidArgument("prefix", "the prefix \"" + prefix + "\" has an unexpanded placeholder, which other "
+                    + "services would share: define the property, and inject its value with @Value");
+            return new FencelockProvider(client, prefix);
+        }
+    }
+
     /** The jobs that the current thread has started, with the innermost job first. */
     private static final ThreadLocal<Deque<JobLock>> started = ThreadLocal.withInitial(ArrayDeque::new);
     /** How long shutdown() waits. This is enough time for an interrupted job to unwind and unlock. */
@@ -31,57 +61,22 @@ public final class FencelockProvider implements ExtensibleLockProvider {
 
     private final Set<JobLock> leased = ConcurrentHashMap.newKeySet();
     private final Client client;
-    private final boolean usesLeases;
     private final String prefix;
 
-    /**
-     * Creates a provider whose locks expire when the cluster has not heard from this process for the client's TTL.
-     * After a crash, a job can therefore run again without waiting for {@code lockAtMostFor}.
-     *
-     * <p>A long pause or a network outage also makes the locks expire, so two runs of a job can overlap. Use this
-     * constructor only if your jobs fence all their writes. Otherwise, use {@link #withLeases}.
-     *
-     * <p>The provider does not close the client.
-     */
-    public FencelockProvider(Client client) {
-        this(client, false, "");
-    }
-
-    private FencelockProvider(Client client, boolean usesLeases, String prefix) {
-        if (client == null)
-            throw new InvalidArgument("client", "client must not be null");
+    private FencelockProvider(Client client, String prefix) {
         this.client = client;
-        this.usesLeases = usesLeases;
         this.prefix = prefix;
     }
 
     /**
-     * Creates a provider with ShedLock's usual guarantee: while a job runs, no second run starts before
+     * Begins a provider with ShedLock's usual guarantee: while a job runs, no second run starts before
      * {@code lockAtMostFor}, even after a pause or an outage. If the process crashes, the job cannot run again until
      * that time has passed. A lock lasts for at most 30 days. The provider does not close the client.
      */
-    public static FencelockProvider withLeases(Client client) {
-        return new FencelockProvider(client, true, "");
-    }
-
-    /**
-     * Returns a new provider that works like this one, whose locks are named {@code prefix} followed by the job's name.
-     * The prefix replaces any earlier one, and this provider does not change.
-     *
-     * <p>All clients of a cluster share its lock names, so two services without a prefix skip each other's jobs of the
-     * same name. Give each service its own prefix, such as {@code "billing/"}. Fences and access rules see the whole name.
-     *
-     * <p>Do not add or change a prefix in a rolling deploy, because old and new replicas would not exclude each other.
-     *
-     * @throws InvalidArgument if the prefix is null or blank, or contains an unexpanded <code>${...}</code>
-     */
-    public FencelockProvider withPrefix(String prefix) {
-        if (prefix == null || prefix.isBlank())
-            throw new InvalidArgument("prefix", "prefix must not be empty: pass the service's name, as in \"billing/\"");
-        if (prefix.contains("${"))
-            throw new InvalidArgument("prefix", "the prefix \"" + prefix + "\" has an unexpanded placeholder, which other "
-                + "services would share: define the property, and inject its value with @Value");
-        return new FencelockProvider(client, usesLeases, prefix);
+    public static NeedsPrefix withLeases(Client client) {
+        if (client == null)
+            throw new InvalidArgument("client", "client must not be null");
+        return new NeedsPrefix(client);
     }
 
     /**
@@ -106,12 +101,10 @@ public final class FencelockProvider implements ExtensibleLockProvider {
     public Optional<SimpleLock> lock(LockConfiguration configuration) {
         String name = prefix + configuration.getName();
         try {
-            var job = new JobLock(client, name, configuration, usesLeases);
+            var job = new JobLock(client, name, configuration);
             running().push(job);
-            if (usesLeases) {
-                leased.add(job);
-                job.unlocked.thenRun(() -> leased.remove(job));
-            }
+            leased.add(job);
+            job.unlocked.thenRun(() -> leased.remove(job));
             return Optional.of(job.startTerm(configuration.getLockAtMostFor()));
         } catch (LockTimeout held) {
             return Optional.empty();

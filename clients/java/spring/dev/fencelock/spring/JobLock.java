@@ -8,7 +8,6 @@ import dev.fencelock.FencelockException;
 import dev.fencelock.Lock;
 import dev.fencelock.LockLost;
 import dev.fencelock.LockOptions;
-import dev.fencelock.LostAfterCommit;
 import dev.fencelock.Unavailable;
 import java.time.Duration;
 import java.time.Instant;
@@ -50,9 +49,9 @@ final class JobLock {
             requireUsable();
             var checked = new LockConfiguration(Instant.now(), name, lockAtMostFor, lockAtLeastFor);
             // Extend the lease before stopping the timer, so that the timer keeps running if this throws.
-            if (isLease && !extendLease(lockAtMostFor))
+            if (!extendLease(lockAtMostFor))
                 return Optional.empty();
-            if (!stopTimer() || !lock.isValid(Duration.ZERO))
+            if (!stopTimer() || lock.remaining().isZero())
                 return Optional.empty();
             isUsedUp = true;
             return Optional.of(new Term(checked.getLockAtMostFor(), checked.getLockAtLeastFor()));
@@ -105,7 +104,6 @@ final class JobLock {
     /** Completes when the job has been unlocked, and the release has either finished or been left to the background. */
     final CompletableFuture<Void> unlocked = new CompletableFuture<>();
     private final String name;
-    private final boolean isLease;
     private final AtomicBoolean isLossLogged = new AtomicBoolean();
     /**
      * Completes when a finished job no longer has to keep its lock, because the lock is lost, or because the
@@ -114,17 +112,14 @@ final class JobLock {
     private final CompletableFuture<Void> mayRelease = new CompletableFuture<>();
     private volatile boolean isFinished;
 
-    JobLock(Client client, String name, LockConfiguration job, boolean isLease) throws InterruptedException {
+    JobLock(Client client, String name, LockConfiguration job) throws InterruptedException {
         this.name = name;
-        this.isLease = isLease;
         var options = new LockOptions().minHold(job.getLockAtLeastFor()).onLoss(loss -> {
             if (!isFinished)
                 logLoss(loss.message());
             mayRelease.complete(null);
         });
-        if (isLease)
-            options.lease(leaseFor(job.getLockAtMostFor()));
-        lock = client.acquire(name, Duration.ZERO, options);
+        lock = client.acquire(name, Duration.ZERO, options.lease(leaseFor(job.getLockAtMostFor())));
     }
 
     /**
@@ -175,23 +170,23 @@ final class JobLock {
 
     private void finish(long keepNanos) {
         isFinished = true;
-        if (keepNanos > 0 && lock.isValid(Duration.ZERO)) {
+        if (keepNanos > 0 && !lock.remaining().isZero()) {
             mayRelease.completeOnTimeout(null, keepNanos, NANOSECONDS).thenRun(this::releaseInBackground);
             return;
         }
         try {
             lock.close();
-        } catch (LockLost | LostAfterCommit lost) {
+        } catch (LockLost lost) {
             // Only log the loss, because an exception would replace the job's own error.
             logLoss(lost.getMessage());
-        } catch (FencelockException failure) { // Only the release of a lease can fail in any other way.
+        } catch (FencelockException failure) {
             releaseFailed(failure);
         }
     }
 
     private void releaseInBackground() {
         lock.closeAsync().whenComplete((released, failure) -> {
-            if (failure != null && !(failure.getCause() instanceof LockLost || failure.getCause() instanceof LostAfterCommit))
+            if (failure != null && !(failure.getCause() instanceof LockLost))
                 releaseFailed(failure.getCause());
         });
     }

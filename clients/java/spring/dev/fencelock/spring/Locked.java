@@ -27,4 +27,10 @@ public @interface Locked {
 
     /** How long a call waits before it throws {@link dev.fencelock.LockTimeout}, such as "0s", "500ms", "30s", "5m" or "1h". */
     String waitFor();
+
+    /**
+     * Accepts a method whose lock cannot be verified at startup: a {@code @Bean} method, or a Kotlin method that is called from
+     * an inlined lambda of its class or has a value class. Set it only if the startup error tells you to.
+     */
+    boolean allowUnverified() default false;
 }

@@ -22,6 +22,7 @@ import org.aopalliance.intercept.MethodInvocation;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.framework.Advised;
 import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.interceptor.TransactionAspectSupport;
@@ -65,6 +66,7 @@ final class LockedCalls {
     private static final ThreadLocal<Call> current = new ThreadLocal<>();
 
     private final Map<Method, LockedMethod> methods;
+    private final Map<Method, InnerAspects> innerAspects = new HashMap<>();
     private final Client client;
 
     private LockedCalls(Map<Method, LockedMethod> methods, Client client) {
@@ -72,7 +74,7 @@ final class LockedCalls {
         this.client = client;
     }
 
-    static void intercept(Object bean, Map<Method, LockedMethod> methods, Client client) {
+    static void intercept(Object bean, Map<Method, LockedMethod> methods, Client client, ConfigurableListableBeanFactory beans) {
         List<Advice> chain = bean instanceof Advised proxy
             ? Stream.of(proxy.getAdvisors()).map(Advisor::getAdvice).toList() : List.of();
         var transactions = (TransactionInterceptor) chain.stream().filter(TransactionInterceptor.class::isInstance)
@@ -84,6 +86,9 @@ final class LockedCalls {
             checkRetries(locked.method(), target, chain.subList(chain.indexOf(transactions), chain.size()));
         }
         var calls = new LockedCalls(methods, client);
+        List<Advisor> inner = List.of(((Advised) bean).getAdvisors()).subList(chain.indexOf(transactions) + 1, chain.size());
+        for (LockedMethod locked : methods.values())
+            calls.innerAspects.put(locked.method(), new InnerAspects(locked.method(), target, inner, beans));
         ((Advised) bean).addAdvice(chain.indexOf(transactions) + 1, (MethodInterceptor) calls::insideTransaction);
         ((Advised) bean).addAdvice(chain.indexOf(transactions), (MethodInterceptor) calls::outsideTransaction);
     }
@@ -136,7 +141,7 @@ final class LockedCalls {
             if (result.isEmpty())
                 throw error;
             // Only the release has failed. An exception would make a retrying caller repeat the committed work.
-            Strictness.LOGGER.log(System.Logger.Level.WARNING, LockedMethod.titleOf(method.method()) + " has finished its fenced "
+            LockedMethods.LOGGER.log(System.Logger.Level.WARNING, LockedMethod.titleOf(method.method()) + " has finished its fenced "
                 + "transaction, but its other work may have run without the lock: " + error.getMessage());
         }
         return result.get(0);
@@ -150,7 +155,7 @@ final class LockedCalls {
         Call call = current.get();
         if (!transaction.isNewTransaction() && !call.mayJoin)
             throw inTransaction(method);
-        claim(call);
+        claim(call, innerAspects.get(method.method()));
         call.mayJoin = true;
         TransactionSynchronizationManager.registerSynchronization(call);
         Object result = invocation.proceed();
@@ -166,10 +171,11 @@ final class LockedCalls {
      * Claims the call's token. If the thread uses several databases, it chooses the one whose connection the method's
      * transaction has just bound.
      */
-    private static void claim(Call call) {
+    private static void claim(Call call, InnerAspects aspects) {
         List<Object> begun = TransactionSynchronizationManager.getResourceMap().entrySet().stream()
             .filter(bound -> bound.getKey() instanceof DataSource && bound.getValue() != call.earlierResources.get(bound.getKey()))
             .map(Map.Entry::getKey).toList();
+        begun.forEach(dataSource -> aspects.check((DataSource) dataSource));
         if (begun.size() == 1)
             SpringFence.fence(Fence.of(call.lock), (DataSource) begun.get(0));
         else

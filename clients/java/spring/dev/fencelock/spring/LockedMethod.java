@@ -61,6 +61,12 @@ record LockedMethod(Method method, List<NameTemplate> names, Duration waitFor) {
         return new IllegalStateException(titleOf(method) + " " + problem);
     }
 
+    /** Refuses a method that may run without its lock, unless its annotation says that the author has checked it. */
+    static void refuseUnverified(Method method, String problem, String correctCase) {
+        if (!MergedAnnotations.from(method, SearchStrategy.TYPE_HIERARCHY).get(Locked.class).getBoolean("allowUnverified"))
+            throw refusal(method, problem + ". If " + correctCase + ", add allowUnverified = true to @Locked instead");
+    }
+
     static IllegalStateException lifeCycleRefusal(Method method) {
         return refusal(method, "starts or stops its bean, and Spring makes such calls without the proxy that takes the lock. "
             + "Use @EventListener with ContextRefreshedEvent or ContextClosedEvent");

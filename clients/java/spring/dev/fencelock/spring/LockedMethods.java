@@ -9,7 +9,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import org.springframework.aop.framework.AopInfrastructureBean;
@@ -34,6 +33,8 @@ import org.springframework.util.ClassUtils;
 public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostProcessor, SmartInitializingSingleton {
     // Every Spring Boot application with this jar loads this class, so it must not refer to spring-tx.
 
+    static final System.Logger LOGGER = System.getLogger("dev.fencelock");
+
     /**
      * Caches the locked methods of each kind of bean. The key is the bean's class together with the class of its
      * proxy's target.
@@ -49,11 +50,6 @@ public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostPr
      * replace the bean and hide the method.
      */
     private final Map<String, Method> expected = new ConcurrentHashMap<>();
-    /**
-     * The warnings that have been logged. This prevents duplicates, because a bean is examined both with and without
-     * its proxy.
-     */
-    private final Set<String> warnings = ConcurrentHashMap.newKeySet();
     private ConfigurableListableBeanFactory beans;
 
     /** Spring calls this constructor. Applications do not need to. */
@@ -98,7 +94,7 @@ public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostPr
             throw LockedMethod.refusal(example, "needs a database transaction, but the application lacks spring-jdbc. For work "
                 + "without a transaction, use Client.acquire()");
         refuseLifeCycleMethods(name, methods.values());
-        LockedCalls.intercept(bean, methods, clientFor(name, example));
+        LockedCalls.intercept(bean, methods, clientFor(name, example), beans);
         settled.add(name);
         return bean;
     }
@@ -181,10 +177,8 @@ public final class LockedMethods implements BeanFactoryPostProcessor, BeanPostPr
                 throw LockedMethod.refusal(declared, "is implemented by a superclass of " + target.getName() + " that does not "
                     + "know this interface. Override the method in the bean's own class");
         });
-        Set<String> doubts = new TreeSet<>();
-        types.stream().filter(type -> !type.getName().startsWith("java.")).forEach(type -> SelfCalls.check(type, methods, doubts));
-        methods.values().forEach(locked -> BeanMethod.check(locked.method(), doubts));
-        doubts.stream().filter(warnings::add).forEach(doubt -> Strictness.LOGGER.log(System.Logger.Level.WARNING, doubt));
+        types.stream().filter(type -> !type.getName().startsWith("java.")).forEach(type -> SelfCalls.check(type, methods));
+        methods.values().forEach(locked -> BeanMethod.check(locked.method()));
         return methods;
     }
 

@@ -37,14 +37,12 @@ final class PendingChanges {
 
     private PendingChanges() {}
 
-    static void refuse(Session session, Strictness strictness) {
+    static void refuse(Session session) {
         var found = new PendingChanges();
-        strictness.check(() -> found.search(session.unwrap(SessionImplementor.class)));
-        if (found.change != null && strictness == Strictness.REFUSE || !found.hasOnlyApparentChanges && session.isDirty())
+        EntityChecks.run(() -> found.search(session.unwrap(SessionImplementor.class)));
+        if (found.change != null || !found.hasOnlyApparentChanges && session.isDirty())
             throw found.refusal();
-        if (found.change != null)
-            strictness.report(found.refusal());
-        strictness.check(() -> refuseOptimisticLocks(session.unwrap(SessionImplementor.class)));
+        EntityChecks.run(() -> refuseOptimisticLocks(session.unwrap(SessionImplementor.class)));
     }
 
     /**

@@ -36,13 +36,13 @@ final class PersistenceContexts {
      * Clears the entities that were loaded before the claim, because later queries would return them with their old
      * values. It first checks that they have no unsaved changes.
      */
-    static void prepareForClaim(DataSource dataSource, Connection connection, Strictness strictness) {
+    static void prepareForClaim(DataSource dataSource, Connection connection) {
         for (Object resource : TransactionSynchronizationManager.getResourceMap().values().toArray()) {
             if (!(resource instanceof EntityManagerHolder holder) || usesAnother(holder.getEntityManager(), dataSource))
                 continue;
             Session session = sessionOf(holder.getEntityManager());
-            PendingChanges.refuse(session, strictness);
-            strictness.check(() -> SessionWatch.addEntitiesOf(session, strictness));
+            PendingChanges.refuse(session);
+            EntityChecks.run(() -> SessionWatch.addEntitiesOf(session));
             session.clear();
             TransactionSynchronizationManager.registerSynchronization(new BrokenConnectionRelease(session, connection));
         }

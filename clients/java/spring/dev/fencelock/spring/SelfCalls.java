@@ -37,23 +37,23 @@ final class SelfCalls extends ClassVisitor {
      * inlined lambdas among the inner classes.
      */
     private final Queue<String> used = new ArrayDeque<>();
-    private final Set<String> doubts;
+    /** The checks of calls that may be correct. They run after the search, which catches exceptions. */
+    private final List<Runnable> doubts = new ArrayList<>();
     private boolean isInInlinedLambda;
     private String callerClass;
     private IllegalStateException refusal;
 
-    private SelfCalls(Class<?> owner, Set<String> doubts) {
+    private SelfCalls(Class<?> owner) {
         super(SpringAsmInfo.ASM_VERSION);
         this.owner = owner;
-        this.doubts = doubts;
     }
 
     /**
      * Searches {@code owner}, which is a bean's class or one of its supertypes, for calls of the locked methods. Throws
-     * if a call certainly bypasses the lock, and adds a warning to {@code doubts} if the call may be correct.
+     * if a call may bypass the lock.
      */
-    static void check(Class<?> owner, Map<Method, LockedMethod> methods, Set<String> doubts) {
-        var search = new SelfCalls(owner, doubts);
+    static void check(Class<?> owner, Map<Method, LockedMethod> methods) {
+        var search = new SelfCalls(owner);
         methods.forEach((declared, method) -> {
             search.locked.put(declared.getName() + Type.getMethodDescriptor(declared), method.method());
             search.locked.put(declared.getName() + KOTLIN_DEFAULTS, method.method());
@@ -64,6 +64,7 @@ final class SelfCalls extends ClassVisitor {
             search.read(search.used.remove());
         if (search.refusal != null)
             throw search.refusal;
+        search.doubts.forEach(Runnable::run);
     }
 
     private void read(String type) {
@@ -73,7 +74,7 @@ final class SelfCalls extends ClassVisitor {
             new ClassReader(bytes).accept(this, ClassReader.SKIP_DEBUG);
         } catch (IOException | RuntimeException error) {
             // A generated class has no class file, and a newer class file format may be unsupported.
-            Strictness.LOGGER.log(System.Logger.Level.WARNING, "cannot read the class file of " + type.replace('/', '.')
+            LockedMethods.LOGGER.log(System.Logger.Level.WARNING, "cannot read the class file of " + type.replace('/', '.')
                 + " (" + error + "). Make sure that it does not call its own @Locked methods, because such a call takes no lock");
         }
     }
@@ -171,10 +172,11 @@ final class SelfCalls extends ClassVisitor {
             String call = "is called from " + callerClass + "." + caller + ", and a call within a bean takes no lock. Move one "
                 + "of the two methods to another bean, outside this class";
             if (isBridge)
-                doubts.add(LockedMethod.titleOf(callee) + " overrides a generic method with a value class, so a call through "
-                    + "that supertype takes no lock. " + LockedMethod.VALUE_CLASS_REMEDY);
+                doubts.add(() -> LockedMethod.refuseUnverified(callee, "overrides a generic method with a value class, so a call "
+                    + "through that supertype takes no lock. " + LockedMethod.VALUE_CLASS_REMEDY, "nothing calls it in that way"));
             else if (isInInlinedLambda && (hasOtherInstance || !isInUnlockedPublicMethod()))
-                doubts.add(LockedMethod.titleOf(callee) + " " + call);
+                doubts.add(() -> LockedMethod.refuseUnverified(callee, call,
+                    "that call goes through an injected proxy, or its caller holds the same lock"));
             else
                 refusal = LockedMethod.refusal(callee, call);
         }

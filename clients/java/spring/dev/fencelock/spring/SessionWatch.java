@@ -4,9 +4,7 @@ import dev.fencelock.FenceException;
 import java.lang.ref.WeakReference;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
-import java.util.ArrayDeque;
 import java.util.Collections;
-import java.util.Deque;
 import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.Objects;
@@ -52,11 +50,6 @@ final class SessionWatch {
     }
 
     /**
-     * The most entities that are watched for the deprecated SpringFence.claim(). A batch job may rely on that call to
-     * free its entities, and would run out of memory if all of them were kept.
-     */
-    private static final int LOGGED_ENTITIES_MAX = 1000;
-    /**
      * The watch of each open session. The references can be weak, because each session keeps its watch alive as an
      * observer.
      */
@@ -68,12 +61,9 @@ final class SessionWatch {
      * merge on any thread can look an entity up.
      */
     private final Map<Object, DetachedEntity> entities = Collections.synchronizedMap(new IdentityHashMap<>());
-    /** The watched entities whose problems are only logged, oldest first. */
-    private final Deque<Object> logged = new ArrayDeque<>();
     private final Map<Object, CopiedChild> children = new IdentityHashMap<>();
     /** The watched entity that this session merged most recently. The merge then cascades to that entity's children. */
     private Object mergedParent;
-    private long forgotten;
     /**
      * The error for an earlier lost change, or null. Once it is set, further claims in this session fail. A retry would
      * set the same value again, which would no longer be detected as a change.
@@ -97,7 +87,7 @@ final class SessionWatch {
     }
 
     /** Watches all entities of a session that is about to be cleared. */
-    static void addEntitiesOf(Session cleared, Strictness strictness) {
+    static void addEntitiesOf(Session cleared) {
         var session = cleared.unwrap(SessionImplementor.class);
         SessionWatch watch = Objects.requireNonNullElseGet(of(session), () -> new SessionWatch(session));
         if (watch.lostChange != null)
@@ -105,24 +95,12 @@ final class SessionWatch {
                 + "EntityManager, because of this earlier error: "
                 + watch.lostChange.getMessage(), watch.lostChange);
         for (var managed : session.getPersistenceContextInternal().reentrantSafeEntityEntries())
-            watch.add(managed.getKey(), new DetachedEntity(session, managed.getKey(), managed.getValue(), strictness));
+            watch.entities.put(managed.getKey(), new DetachedEntity(session, managed.getKey(), managed.getValue()));
     }
 
     private static SessionWatch of(Object session) {
         var watch = ofSession.get(session);
         return watch == null ? null : watch.get();
-    }
-
-    private void add(Object entity, DetachedEntity detached) {
-        entities.put(entity, detached);
-        if (detached.strictness == Strictness.LOG)
-            logged.add(entity);
-        if (logged.size() <= LOGGED_ENTITIES_MAX)
-            return;
-        entities.remove(logged.remove());
-        if (forgotten++ == 0)
-            Strictness.LOGGER.log(System.Logger.Level.WARNING, "SpringFence.claim() checks only the last " + LOGGED_ENTITIES_MAX
-                + " detached entities of a session for lost changes: use SpringFence.fence()");
     }
 
     /**
@@ -143,11 +121,11 @@ final class SessionWatch {
         try {
             if (!detached.hasItsRowIn(merging))
                 return;
-            // This runs outside check(), because the merge itself would throw the same exception for this query.
+            // This runs outside EntityChecks, because the merge itself would throw the same exception for this query.
             Object current = detached.loadForMerge(merging);
-            detached.strictness.check(() -> detached.beforeMerge(merging, current));
+            EntityChecks.run(() -> detached.beforeMerge(merging, current));
         } catch (LinkageError error) {
-            detached.strictness.reportFailure(error);
+            throw EntityChecks.cannotWatch(error);
         }
     }
 
@@ -159,18 +137,16 @@ final class SessionWatch {
         DetachedEntity parent = entities.get(mergedParent);
         if (parent == null || merged == null || !merged.containsKey(mergedParent))
             return;
-        if (parent.strictness == Strictness.LOG && children.size() >= LOGGED_ENTITIES_MAX)
-            children.values().removeIf(child -> child.strictness == Strictness.LOG);
-        parent.strictness.check(() -> {
+        EntityChecks.run(() -> {
             if (!session.contains(entity))
-                children.put(entity, new CopiedChild(session, entity, parent.strictness));
+                children.put(entity, new CopiedChild(session, entity));
         });
     }
 
     private void beforeCommit() {
         try {
             checkEach(DetachedEntity::beforeCommit);
-            children.values().forEach(child -> child.strictness.check(child::beforeCommit));
+            children.values().forEach(child -> EntityChecks.run(child::beforeCommit));
         } catch (FenceException refusal) {
             if (refusal.reason().equals("DETACHED_ENTITY"))
                 lostChange = refusal;
@@ -191,7 +167,7 @@ final class SessionWatch {
 
     private void checkEach(Consumer<DetachedEntity> check) {
         for (DetachedEntity detached : entities.values())
-            detached.strictness.check(() -> check.accept(detached));
+            EntityChecks.run(() -> check.accept(detached));
     }
 
     private static void listenToMerges(SessionImplementor session) {

@@ -65,7 +65,7 @@ public final class SpringFence {
 
     /**
      * Like {@link #fence(Lock)}, but takes a {@link Fence}, which can have several locks, a custom resource or a
-     * leader's token.
+     * plain token.
      */
     public static void fence(Fence fence) {
         fence(fence, onlyDataSource());
@@ -76,43 +76,12 @@ public final class SpringFence {
      * open transaction.
      */
     public static void fence(Fence fence, DataSource dataSource) {
-        claim(fence, dataSource, Strictness.REFUSE);
-    }
-
-    /**
-     * @deprecated Use {@link #fence(Lock)}. With {@code claim}, a change to a detached JPA entity can go unsaved:
-     * it only logs an error, and the transaction still commits.
-     */
-    @Deprecated
-    public static void claim(Lock lock) {
-        claim(Fence.of(required(lock, "lock")));
-    }
-
-    /**
-     * @deprecated Use {@link #fence(Fence)}. With {@code claim}, a change to a detached JPA entity can go unsaved:
-     * it only logs an error, and the transaction still commits.
-     */
-    @Deprecated
-    public static void claim(Fence fence) {
-        claim(fence, onlyDataSource());
-    }
-
-    /**
-     * @deprecated Use {@link #fence(Fence, DataSource)}. If a change to a detached JPA entity is lost, this method
-     * only logs an error, and the transaction still commits.
-     */
-    @Deprecated
-    public static void claim(Fence fence, DataSource dataSource) {
-        claim(fence, dataSource, Strictness.LOG);
-    }
-
-    private static void claim(Fence fence, DataSource dataSource, Strictness strictness) {
         required(fence, "fence");
         Connection connection = connectionOf(required(dataSource, "dataSource"));
         boolean isRepeated = TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(earlier ->
             earlier instanceof Claimed claimed && claimed.connection == connection && claimed.fence.includes(fence));
         if (HAS_JPA && !isRepeated)
-            PersistenceContexts.prepareForClaim(dataSource, connection, strictness);
+            PersistenceContexts.prepareForClaim(dataSource, connection);
         // Claim again even if this is a repetition, because the rollback of a savepoint may have undone the first
         // claim.
         fence.claim(connection);
