@@ -1,4 +1,4 @@
-"""On PostgreSQL, readers and permits of a name that was never claimed: they run in parallel, and stop its first claim."""
+"""On PostgreSQL, readers and permits of a name that was never claimed run in parallel, and delay its first claim."""
 import concurrent.futures
 import unittest
 
@@ -59,7 +59,11 @@ class PostgreSQL(PostgresSuite, unittest.TestCase):
     def test_a_reader_waits_for_a_first_claim_that_is_not_committed(self):
         writer = self.open_transaction()
         self.fence("claim", "a", 3, on=writer)
-        self.assert_fails(LOCK_TIMEOUT, "SELECT fencelock.check_shared('a', 2)", on=self.open_without_waiting())
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            check = pool.submit(self.assert_fails, "FL001", "SELECT fencelock.check_shared('a', 2)", on=self.sides[0])
+            wait_for(lambda: check.done() or self.has_waiter(), "the reader to wait")
+            self.sql("COMMIT", on=writer)
+            check.result()
 
     def test_a_snapshot_that_lacks_the_first_claim_is_refused(self):
         reader = self.open_transaction("REPEATABLE READ")

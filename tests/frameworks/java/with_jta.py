@@ -7,7 +7,8 @@ from frameworks.java import toolchain
 from rig import output
 
 FAILING_COMMITS = """CREATE TABLE public.refused (state text);
-    CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE USING ERRCODE = NEW.state; END $$;
+    CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql
+        AS $$ BEGIN RAISE USING ERRCODE = NEW.state; END $$;
     CREATE CONSTRAINT TRIGGER at_commit AFTER INSERT ON public.refused INITIALLY DEFERRED
         FOR EACH ROW EXECUTE FUNCTION public.refuse();"""
 
