@@ -121,6 +121,16 @@ bool fl_member__was_rolled_back(const struct fl_member *m, const struct fl_hands
             is_older_directory(m, theirs));
 }
 
+/* Returns the verdict on a sender whose directory seems to be rolled back. If the sender does not
+ * know this node, it may be the original, and this node a standby that was added to a copy. Only a
+ * cluster with several voters has the standing to stop it. */
+uint8_t fl_member__judge_rollback(const struct fl_member *m, const struct fl_handshake *theirs)
+{
+    return count_voters(m) == 1 && !is_only_voter(m) && !is_listed_by(theirs, m->server)
+               ? FL_PEER_OTHER_COPY
+               : FL_PEER_ROLLED_BACK;
+}
+
 /* --- The verdict on this node --- */
 
 /* The image of a running machine lacks none of its directory's starts. So when a second voter has
@@ -227,6 +237,14 @@ static bool believes_removal(struct fl_member *m, const struct fl_handshake *ans
     return !(trusts_log && lacks_other_voters(m, answer) && awaits_leader(m, answer));
 }
 
+/* A cluster of three voters that has a leader knows better than a stranger, who may have been added
+ * to a copy of this node. */
+static bool outranks(const struct fl_member *m, const struct fl_handshake *answer)
+{
+    return fl_member__has(m, m->server) && !fl_member__has(m, answer->from) &&
+           count_voters(m) >= FL_VOTERS_MIN && !fl_member__is_cut_off(m);
+}
+
 void fl_member_refused(struct fl_member *m, uint64_t now_ms, const struct fl_handshake *answer)
 {
     ull by = fl_server_node(answer->from);
@@ -236,7 +254,8 @@ void fl_member_refused(struct fl_member *m, uint64_t now_ms, const struct fl_han
     if (answer->verdict == FL_PEER_REMOVED && !believes_removal(m, answer))
         return;
     /* With TLS, a copy cannot check the certificates of members that it does not know. */
-    if (answer->verdict == FL_PEER_UNPROVEN && is_older_directory(m, answer)) {
+    if ((answer->verdict == FL_PEER_UNPROVEN && is_older_directory(m, answer)) ||
+        (answer->verdict == FL_PEER_ROLLED_BACK && outranks(m, answer))) {
         report_copy(m, answer);
         return;
     }

@@ -11,6 +11,7 @@
 #define PEM_BYTES_MAX ((size_t)64 * 1024 * 1024)
 /* A longer path loses its beginning, so that a message has room for its commands. */
 #define PATH_BYTES_SHOWN 64
+#define BOM              "\xef\xbb\xbf"
 #define BEGIN            "-----BEGIN "
 #define BASE64           "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 /* Encoders write lines of 64 characters or more, and no word of a remark is that long. */
@@ -130,6 +131,22 @@ static int read_objects(const char *path, struct fl_str file, struct fl_pem *pem
     return r == FL_OK ? check_skipped(path, file.data, at, end, why) : r;
 }
 
+/* Each of several concatenated files may begin with a byte order mark, but OpenSSL skips only one
+ * that directly follows the previous block. */
+static void drop_byte_order_marks(struct fl_buf *content)
+{
+    static const char marked[] = BOM BEGIN;
+    uint8_t *at = content->data;
+
+    while (content->len != 0 && (at = memmem(at, (size_t)(content->data + content->len - at),
+                                             marked, strlen(marked))) != NULL) {
+        /* The zero byte after the content moves too. */
+        memmove(at, at + strlen(BOM),
+                (size_t)(content->data + content->len - at) - strlen(BOM) + 1);
+        content->len -= strlen(BOM);
+    }
+}
+
 int fl_pem_read(const char *path, struct fl_pem *ret_pem, char *why)
 {
     struct fl_buf content = FL_BUF_INIT;
@@ -138,8 +155,10 @@ int fl_pem_read(const char *path, struct fl_pem *ret_pem, char *why)
     *ret_pem = (struct fl_pem){.certs = sk_X509_new_null(), .crls = sk_X509_CRL_new_null()};
     if (ret_pem->certs == NULL || ret_pem->crls == NULL)
         r = FL_E_NOMEM;
-    if (r == FL_OK)
+    if (r == FL_OK) {
+        drop_byte_order_marks(&content);
         r = read_objects(path, fl_buf_str(&content), ret_pem, why);
+    }
     if (r == FL_E_NOMEM)
         snprintf(why, FL_FILE_WHY_BYTES, "%s", fl_error_text(r));
     OPENSSL_cleanse(content.data, content.len);

@@ -61,6 +61,7 @@ def after_first(rewrite):
 LAYOUTS = {
     "plain": lambda pem: pem,
     "from Windows": lambda pem: "\ufeff" + pem.replace("\n", "\r\n"),
+    "from Windows, after a remark": lambda pem: pem.replace("-----BEGIN", "# a name\n\n\ufeff-----BEGIN"),
     "several from Windows": lambda pem: pem.replace("-----BEGIN", "\ufeff-----BEGIN").replace("\n", "\r\n"),
     "no last line break": lambda pem: pem.strip(),
     "remarks": lambda pem: pem.replace("-----BEGIN", f"\nOur BACKEND CA\n{'=' * 70}\n-----BEGIN") + "\nThe end\n\n",

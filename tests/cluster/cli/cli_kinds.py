@@ -506,12 +506,12 @@ class Kinds(unittest.TestCase):
         for options, saying in [(["--lease", "0"], "1s to 30d"), (["--lease", "31d"], "1s to 30d"),
                                 (["--lease", "1h", "--ttl", "5s"], "--ttl"),
                                 (["--also", self.name], f"twice: {self.name}"),
-                                (["--lease", "1h", "--tier", "fast"], "--lease cannot"),
+                                (["--lease", "1h", "--tier", "fast"], "--lease is only valid for tier STRICT"),
                                 (["--also-limit", "gpu"], "NAME=N"),
-                                (["--take", "2"], "needs --limit"), (["--limit", "2", "--take", "0"], "between 1"),
-                                (["--limit", "2", "--take", "3"], "1 to --limit"),
-                                (["--take", "2", "--also-limit", "far/b=2"], "needs --limit"),
-                                (["--limit", "2", "--take", "2", "--tier", "fast"], "--limit cannot"),
+                                (["--take", "2"], "with a limit"), (["--limit", "2", "--take", "0"], "between 1"),
+                                (["--limit", "2", "--take", "3"], "1 to the limit"),
+                                (["--take", "2", "--also-limit", "far/b=2"], "with a limit"),
+                                (["--limit", "2", "--take", "2", "--tier", "fast"], "must be EXCLUSIVE with tier FAST"),
                                 ([f"--also=n{i}" for i in range(64)], "at most 64")]:
             self.tool("acquire", self.name, "--hold-session", self.file, *options, code=64, saying=saying)
         self.lease("--also", "near", code=70, saying="near")

@@ -353,6 +353,7 @@ class Certificates(Programs):
             "PKCS #7 in DER": ("openssl crl2pkcs7 -in crl -certfile certs/ca.crt -outform DER", ca + crl),
             "bare Base64": ("openssl base64 -in both", ca + crl),
             "indented PEM": ("sed 's/^/  /' both", ca + crl),
+            "blocks that were joined without a line break": ("(printf %s \"$(cat certs/ca.crt)\"; cat crl)", ca + crl),
             "UTF-16": ("iconv -f UTF-8 -t UTF-16 both", ca + crl),
         }
         self.assertEqual(commands.keys(), makers.keys())
