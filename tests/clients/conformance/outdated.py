@@ -57,7 +57,7 @@ class Outdated(Case):
         eu.tool("placement", "replace", "us", new.grpc, "--old-ttl", "0")
         token = acquire(self.client(eu.grpc), "us/job").token
         eu.kill()
-        old.start()
+        old.start("--confirm-placement=no")  # like a cluster that was only cut off
         watches = [self.client(old.grpc)("watch", name="us/job", prefix=flag) for flag in (0, 1)]
         for watch in watches:
             events_until(watch, kind="caught_up")

@@ -53,7 +53,8 @@ class Kinds(unittest.TestCase):
         script = script.replace("127.0.0.1:3364", self.cluster.nodes["c1", 1]["http"])
         env = dict(self.cluster.env, PATH=f"{BIN}:{os.environ['PATH']}")
         said = subprocess.check_output(["sh", "-ec", script], cwd=self.dir, env=env, text=True, timeout=PATIENCE)
-        self.assertRegex(said, r'(?s)transfer:.*safe for 2 d 21 h.*"granted": ?true.*report:.*train:0\ntrain:\ntrain:\ndeploy:')
+        self.assertRegex(said, r'(?s)transfer:.*safe for 2 d 21 h.*"granted": ?true'
+                               r'.*report:.*train:0\ntrain:\ntrain:\ndeploy:')
         self.assertFalse(self.json("describe", "report")["held"])
 
     def test_a_value_is_shown_everywhere_as_text(self):

@@ -96,6 +96,7 @@ class Identity(unittest.TestCase):
                     self.assertEqual([item.name for item in user.names(prefix)], [prefix + "held"])
                     token(user, prefix + "job")
                 down.start()
+                token(client, ("eu/" if down is self.eu else "us/") + "job")  # the other cluster has confirmed it
 
     def test_a_client_follows_the_replacement_of_its_own_cluster(self):
         us, new = self.add_us(), Site(self)

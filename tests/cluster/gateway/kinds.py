@@ -138,7 +138,8 @@ class Kinds(unittest.TestCase):
                 self.assertIn("option client-holds", stream.hear("error").message)
                 stub.Acquire(name=name, mode="COUNTED", limit=2, lease_ms=HOUR, client=f"pool-{number}")
                 stream.say(acquire={"request_id": 10 + number, "locks": locks("a", name)})
-                self.assertRegex(stream.hear("error").message, f"^{name[:100]}.*: the name is in use.* must have a wait time$")
+                self.assertRegex(stream.hear("error").message,
+                                 f"^{name[:100]}.*: the name is in use.* must have a wait time$")
 
     def test_json_output_has_an_error_whose_long_name_was_cut(self):
         with node() as (bed, stub):

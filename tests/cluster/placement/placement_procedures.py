@@ -298,7 +298,8 @@ class Mistakes(Operator):
         path, _ = backup(us)
         us.kill(1)
         lower, higher = ["--lease-max", "1m"], ["--lease-max", "30m"]
-        for of_restore, of_node, seconds in ([], [], 1200), (lower, lower, 1200), (higher, [], 1800), ([], higher, 1800):
+        cases = ([], [], 1200), (lower, lower, 1200), (higher, [], 1800), ([], higher, 1800)
+        for of_restore, of_node, seconds in cases:
             heir = self.restored(path, of_restore, of_node)
             self.assert_waits("placement replace us us-1:3362 --endpoints eu-1:3362", f"Waiting {seconds} s")
             heir.kill(1)

@@ -190,7 +190,8 @@ class Restarts(Operator):
         eu.kill(1), us.kill(1), us.start(1)
         wait_for(lambda: "confirm_placement = no" in us.log(1), "the silence of eu")
         for lease in [], ["--lease", "1m"]:
-            done = us.tool("acquire", "us/job", *lease, "--timeout", "5s", "--hold-session", self.dir / "hold", check=False)
+            done = us.tool("acquire", "us/job", *lease, "--timeout", "5s", "--hold-session", self.dir / "hold",
+                           check=False)
             self.assertRegex(done.stderr, "not replaced .option confirm_placement")
         self.assertRegex(" ".join(us.tool("status", check=False).stdout.split()),
                          "may have been replaced.*`confirm_placement = no`")
@@ -225,7 +226,8 @@ class Restarts(Operator):
         wait_for(lambda: all("granting nothing" in us.log(node) for node in us.nodes), "the silence of eu")
         for node in us.nodes:
             self.await_ready(us, node)
-        self.assertEqual(refusal(us.lock(1), "us/job"), "NO_LEADER")
+        with contextlib.closing(Stub(us.endpoints([1]))) as stub:  # the earlier stub pauses before it reconnects
+            self.assertEqual(refusal(stub, "us/job"), "NO_LEADER")
         self.do("fencelock placement replace eu eu-1:3362 --endpoints us-1:3362 --old-ttl 0")
         token(us, "us/job")
         self.assertGreater(token(us, "job"), last)

@@ -507,7 +507,8 @@ class Disasters(Release):
         self.change(self.upgrade)
         self.back_up()
         self.change(lambda: self.helm("rollback", "fencelock", "2"))
-        self.assertEqual(self.kubectl("get", "configmap", "fencelock-cluster", "-o", "jsonpath={.data.cluster}"), cluster)
+        recorded = self.kubectl("get", "configmap", "fencelock-cluster", "-o", "jsonpath={.data.cluster}")
+        self.assertEqual(recorded, cluster)
 
     def test_a_surviving_volume_and_then_a_forgotten_restore(self):
         self.upgrade(backup={"schedule": "@yearly"})
