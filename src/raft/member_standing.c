@@ -15,6 +15,8 @@
 #define DOUBT_MS 10000
 /* A node with another history keeps trying to connect. */
 #define REPORT_EVERY_MS 60000
+/* The status shows a copy for this long after its last answer. We dial it more often. */
+#define COPY_KEPT_MS 5000
 
 static unsigned count_voters(const struct fl_member *m)
 {
@@ -87,15 +89,24 @@ bool fl_member_has_removed(const struct fl_member *m, const struct fl_handshake 
     return theirs->change != 0 && theirs->change < fl_engine_members_index(m->engine);
 }
 
-/* Returns whether the sender is alone, although our cluster has committed a second voter, and so
- * never has a single one again. This recognizes a copy of which we know no recent start. */
-static bool has_missed_growth(const struct fl_member *m, const struct fl_handshake *theirs)
+bool fl_member_has_grown(const struct fl_member *m)
 {
     /* An uncommitted change may be a promotion that never takes effect. */
     unsigned unsure = fl_engine_members_index(m->engine) == 0;
 
-    return count_listed(theirs) == 1 && is_listed_by(theirs, theirs->from) &&
-           fl_member__has(m, m->server) && count_voters(m) > 1 + unsure;
+    return fl_member__has(m, m->server) && count_voters(m) > 1 + unsure;
+}
+
+bool fl_member_greets_alone(const struct fl_handshake *theirs)
+{
+    return count_listed(theirs) == 1 && is_listed_by(theirs, theirs->from);
+}
+
+/* Returns whether the sender is alone, although our cluster has committed a second voter, and so
+ * never has a single one again. This recognizes a copy of which we know no recent start. */
+static bool has_missed_growth(const struct fl_member *m, const struct fl_handshake *theirs)
+{
+    return fl_member_greets_alone(theirs) && fl_member_has_grown(m);
 }
 
 static bool is_older_directory(const struct fl_member *m, const struct fl_handshake *theirs)
@@ -177,9 +188,18 @@ static bool is_report_due(struct fl_member *m)
     return true;
 }
 
+uint64_t fl_member__copy_node_id(const struct fl_member *m)
+{
+    return m->now_ms < m->copy_met_ms + COPY_KEPT_MS ? m->copy_node_id : 0;
+}
+
 static void report_copy(struct fl_member *m, const struct fl_handshake *answer)
 {
-    if (!m->is_removed && answer->change != 0 && is_report_due(m))
+    if (m->is_removed || answer->change == 0)
+        return;
+    m->copy_node_id = fl_server_node(answer->from);
+    m->copy_met_ms = m->now_ms;
+    if (is_report_due(m))
         fl_error("member",
                  "node %llu does not count this node as a member, but its log is not this "
                  "cluster's. It seems to run from a copy of its directory, and may grant the same "
