@@ -239,7 +239,8 @@ static int check_spelling(struct collector *c, const struct fl_option_sources *s
                  FL_STR_ARGS(variable));
         return FL_E_INVALID;
     }
-    row = find_similar(name);
+    /* Ignoring this name would silently lift a limit. */
+    row = find_similar(fl_value_is(name, "peer-questions") ? FL_STR("client-queries") : name);
     if (row == NULL || is_given_as(c, row, text))
         return FL_OK;
     snprintf(c->why, WHY_BYTES,

@@ -7,7 +7,7 @@ import unittest
 
 import grpc
 
-from rig import Bed, Certs, ask_http, wait_for
+from rig import PATIENCE, Bed, Certs, ask_http, wait_for
 from rig.calls import Stub, error_of
 from cluster.placement.placement_procedures import Operator, token
 
@@ -18,10 +18,10 @@ def refusal(stub, name):
     return error_of(lambda: stub.Acquire(name=name, lease_ms=1000))[1]
 
 
-def listing(asked, about):
+def listing(asked, about, node=1):
     """What a node says when the other cluster asks."""
     cluster_id = about.lock(1).GetPlacement().cluster_id
-    with contextlib.closing(Stub(asked.endpoints([1]))) as stub:
+    with contextlib.closing(Stub(asked.endpoints([node]))) as stub:
         answer = stub.CheckCluster(cluster_id=cluster_id)
         return answer.Listing.Name(answer.listing)
 
@@ -164,6 +164,8 @@ class Restarts(Operator):
         eu = self.start("eu")
         us = self.beds["us"] = self.enterContext(Bed(nodes=nodes, http=True))
         self.create()
+        for node in us.nodes:
+            wait_for(lambda: listing(us, eu, node) == "CONFIRMED", f"the answer to node {node}")
         return eu, us
 
     def await_ready(self, bed, node):
@@ -226,8 +228,8 @@ class Restarts(Operator):
         wait_for(lambda: all("granting nothing" in us.log(node) for node in us.nodes), "the silence of eu")
         for node in us.nodes:
             self.await_ready(us, node)
-        with contextlib.closing(Stub(us.endpoints([1]))) as stub:  # the earlier stub pauses before it reconnects
-            self.assertEqual(refusal(stub, "us/job"), "NO_LEADER")
+        grpc.channel_ready_future(us.lock(1).channel).result(PATIENCE)  # it pauses before it reconnects
+        self.assertEqual(refusal(us.lock(1), "us/job"), "NO_LEADER")
         self.do("fencelock placement replace eu eu-1:3362 --endpoints us-1:3362 --old-ttl 0")
         token(us, "us/job")
         self.assertGreater(token(us, "job"), last)
