@@ -4,13 +4,23 @@
  *     leader NAME [SECONDS]
  *
  * The work is one printed line per second. Before each step, the leader checks that the lease lasts
- * long enough. A real leader also sends the token with each write. */
+ * long enough. A real leader also sends the token with each write. On SIGINT or SIGTERM, it
+ * resigns, so that another host takes over at once. */
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include <fencelock/election.h>
+
+static volatile sig_atomic_t must_stop;
+
+static void request_stop(int number)
+{
+    (void)number;
+    must_stop = 1;
+}
 
 static void begin_to_lead(void *ctx, struct fl_election *election, uint64_t token)
 {
@@ -46,9 +56,11 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: leader NAME [SECONDS]\n");
         return 64;
     }
+    signal(SIGINT, request_stop);
+    signal(SIGTERM, request_stop);
     if (fl_client_new(NULL, &who, &client, &error) == 0 &&
         fl_election_new(client, "scheduler/leader", &options, &election, &error) == 0) {
-        for (int i = 0; i < seconds; i++) {
+        for (int i = 0; i < seconds && !must_stop; i++) {
             if (fl_election_is_leader(election, 500)) /* a step takes half a second */
                 printf("scheduling with token %" PRIu64 "\n", fl_election_token(election));
             fflush(stdout);

@@ -18,6 +18,7 @@
 #define STACK_BYTES_MIN ((size_t)2 << 20)
 
 static atomic_uint generation;
+static atomic_bool is_exiting;
 
 static int start_thread(pthread_t *ret_thread, void *(*run)(void *), void *arg, bool is_small)
 {
@@ -65,14 +66,26 @@ void fl_cancel_restore(const int *state)
     pthread_setcancelstate(*state, NULL);
 }
 
-void fl_process_end_generation(void)
+void fl_process_begin_exit(void)
 {
+    atomic_store(&is_exiting, true);
+    atomic_fetch_add(&generation, 1);
+}
+
+bool fl_process_is_exiting(void)
+{
+    return atomic_load(&is_exiting);
+}
+
+static void begin_child(void)
+{
+    atomic_store(&is_exiting, false);
     atomic_fetch_add(&generation, 1);
 }
 
 __attribute__((constructor)) static void watch_forks(void)
 {
-    pthread_atfork(NULL, NULL, fl_process_end_generation);
+    pthread_atfork(NULL, NULL, begin_child);
 }
 
 unsigned fl_process_generation(void)

@@ -4,6 +4,7 @@
 #define FL_BASE_PROCESS_H
 
 #include <pthread.h>
+#include <stdbool.h>
 
 /* Starts a thread that handles only signals from its own faults. All others go to the application's
  * threads. FL_E_NOMEM. */
@@ -21,8 +22,10 @@ void fl_cancel_restore(const int *state);
 
 /* A different number in each forked child. Only reads memory. */
 unsigned fl_process_generation(void);
-/* Invalidates all objects of the current generation, as a fork does in the child. */
-void fl_process_end_generation(void);
+/* For a handler of exit(): invalidates all existing objects, as a fork does in the child. */
+void fl_process_begin_exit(void);
+/* Whether exit() has invalidated the objects, and not a fork. Only reads memory. */
+bool fl_process_is_exiting(void);
 
 /* Opens /dev/null for each closed descriptor from 0 to 2. Otherwise the next socket could get such
  * a number, and receive what the process prints. */

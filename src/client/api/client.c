@@ -15,11 +15,14 @@ int fl_client__check(const struct fl_client *client, struct fl_error_info *error
     if (client == NULL)
         return fl_error_set_invalid(error, "client",
                                     "is NULL: check the result of fl_client_new()");
-    if (!fl_client__is_usable(client))
-        return fl_error_set(
-            error, FL_E_FORKED, "FORKED",
-            "the client was created before fork(): create a new client in this process");
-    return FL_OK;
+    if (fl_client__is_usable(client))
+        return FL_OK;
+    if (fl_process_is_exiting())
+        return fl_error_set(error, FL_E_CLOSED, "CLOSED",
+                            "the process is exiting: finish all calls before exit()");
+    return fl_error_set(
+        error, FL_E_FORKED, "FORKED",
+        "the client was created before fork(): create a new client in this process");
 }
 
 struct fl_op *fl_op__of(struct fl_list *link)

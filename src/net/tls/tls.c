@@ -87,7 +87,7 @@ static void end_use(void)
 
     if (used_in != fl_process_generation())
         return; /* after a fork, the threads with the lock do not exist */
-    fl_process_end_generation();
+    fl_process_begin_exit();
     clock_gettime(CLOCK_REALTIME, &limit);
     limit.tv_sec++; /* a thread may hang while it reads a file */
     (void)pthread_rwlock_timedwrlock(&use, &limit);

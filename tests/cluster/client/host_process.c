@@ -76,7 +76,7 @@ static atomic_bool is_exiting;
  * names. Its thread then waits here for the end of the process. */
 static int unless_failed_at_exit(int result)
 {
-    while (is_exiting && (result == FL_E_FORKED || result == FL_E_LOST))
+    while (is_exiting && (result == FL_E_CLOSED || result == FL_E_LOST))
         pause();
     return result;
 }
@@ -433,6 +433,29 @@ static void exit_at_work(void)
     exit(0);
 }
 
+static struct fl_client *late_client;
+static struct fl_lock *late_lock;
+
+static void call_late(void)
+{
+    struct fl_error_info error = {0};
+    struct fl_lock *lock;
+
+    EXPECT(fl_acquire(late_client, "late", NULL, &lock, &error) == FL_E_CLOSED);
+    EXPECT(strstr(error.message, "the process is exiting") != NULL);
+    EXPECT(fl_client_state(late_client, NULL) == FL_CLIENT_CLOSED);
+    EXPECT(fl_lock_lost_cause(late_lock) == FL_LOST_CLIENT_CLOSED);
+}
+
+static void call_during_exit(void)
+{
+    EXPECT(atexit(call_late) == 0);
+    EXPECT(OPENSSL_init_ssl(0, NULL) == 1);
+    late_client = connect_to(NULL, NULL);
+    late_lock = take(late_client, "call_during_exit");
+    exit(0);
+}
+
 int main(int argc, char **argv)
 {
     static const struct {
@@ -451,6 +474,7 @@ int main(int argc, char **argv)
         {"use_thousands_of_threads", use_thousands_of_threads},
         {"ignore_the_environment", ignore_the_environment},
         {"exit_at_work", exit_at_work},
+        {"call_during_exit", call_during_exit},
     };
 
     for (size_t i = 0; argc == 2 && i < sizeof stories / sizeof stories[0]; i++)

@@ -60,6 +60,9 @@ class HostProcesses(unittest.TestCase):
     def test_the_process_ends_while_its_threads_use_locks(self):
         self.tell(HOST, "exit_at_work")
 
+    def test_a_call_during_exit_says_that_the_process_is_exiting(self):
+        self.tell(HOST, "call_during_exit")
+
     def test_the_library_can_be_unloaded(self):
         self.tell(PLUGIN_HOST, LIBRARY)
 
