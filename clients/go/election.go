@@ -3,7 +3,6 @@ package fencelock
 import (
 	"context"
 	"errors"
-	"log"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -104,26 +103,19 @@ func (o *lockOptions) detachOnError() func(error) {
 	}
 }
 
-// ElectionOptions configures an election. All fields are optional, and the listeners normally run one at a time. After
-// each leadership, the process is a candidate again only once OnElected and OnDeposed have returned.
-//
-// If OnElected is still running half a second after the leadership is lost, OnDeposed runs twice: concurrently with
-// OnElected, and again after OnElected returns. To have it run only once, use [Client.NewElectionWithOnLoss].
+// ElectionOptions configures an election. All fields are optional.
 type ElectionOptions struct {
-	OnElected func(token uint64)
-	OnDeposed func(cause LostCause) // not called when you resign or close the election
-	OnError   func(err error)       // called for each failed attempt to lead; by default, errors are logged
-	MaxHold   time.Duration         // the leadership ends when Progress is not called for this time
-	Value     string                // text that observers can read while this process leads, such as its address
+	OnError func(err error) // called for each failed attempt to lead; by default, errors are logged
+	MaxHold time.Duration   // the leadership ends when Progress is not called for this time
+	Value   string          // text that observers can read while this process leads, such as its address
 }
 
-// Election represents this process in a leader election. Call [Election.IsLeader] to check whether it is the leader.
-// To run a function whenever it is the leader, use [Client.Lead] instead.
+// Election represents this process in a leader election that you poll with [Election.IsLeader], as gocron's Elector or
+// a health check does. To run a function whenever the process is the leader, use [Client.Lead] instead. A fenced
+// transaction does not accept an Election.
 type Election struct {
 	client  *Client
 	wanted  lockOptions
-	options ElectionOptions
-	onLoss  func(LostCause)
 	stop    func()
 	closing sync.Once
 	// term is the current leadership, or nil if this process is not the leader. The goroutine that removes a term from
@@ -137,32 +129,6 @@ type term struct {
 	ended chan struct{}
 }
 
-func (t *term) tell(listeners []func(LostCause)) {
-	defer time.AfterFunc(listenerPatience, func() { t.warnOf("a listener for its loss") }).Stop()
-	for _, listener := range listeners {
-		if listener != nil {
-			listener(t.cause.Loss().Cause)
-		}
-	}
-}
-
-func (t *term) warnOf(listener string) {
-	log.Printf("fencelock: the leadership of %s has ended, but %s is still running: this process cannot lead again until "+
-		"it returns", t.name, listener)
-}
-
-// awaitReturn waits up to listenerPatience for OnElected to return, and reports whether it did. If not, it logs a
-// warning.
-func (t *term) awaitReturn(returned <-chan struct{}) bool {
-	select {
-	case <-returned:
-		return true
-	case <-time.After(listenerPatience):
-		go t.warnOf("OnElected") // Log on another goroutine, because a blocked log must not delay the report of a loss.
-		return false
-	}
-}
-
 func (t *term) end() error {
 	defer close(t.ended)
 	return publicError(t.held().StartRelease(context.Background())())
@@ -170,15 +136,6 @@ func (t *term) end() error {
 
 // NewElection makes this process a candidate, until the election or the client is closed.
 func (c *Client) NewElection(name string, options ElectionOptions) (*Election, error) {
-	return c.NewElectionWithOnLoss(name, options, nil)
-}
-
-// NewElectionWithOnLoss is like [Client.NewElection], for a leader that does its work inside OnElected. When the
-// leadership is lost, onLoss is called so that you can stop that work. OnDeposed is called once, after OnElected has
-// returned.
-//
-// onLoss must be safe to call twice: if OnElected is slow to return, onLoss is called again afterwards.
-func (c *Client) NewElectionWithOnLoss(name string, options ElectionOptions, onLoss func(cause LostCause)) (*Election, error) {
 	wanted, err := newLockOptions(Set(name),
 		[]LockOption{Wait(Forever), MaxHold(options.MaxHold), Value(options.Value), OnError(options.OnError)})
 	if err == nil && c.State() == Closed {
@@ -187,11 +144,8 @@ func (c *Client) NewElectionWithOnLoss(name string, options ElectionOptions, onL
 	if err != nil {
 		return nil, publicError(err)
 	}
-	if onLoss == nil {
-		onLoss, options.OnDeposed = options.OnDeposed, nil
-	}
 	ctx, stop := context.WithCancel(context.Background())
-	e := &Election{client: c, wanted: wanted, options: options, onLoss: onLoss, stop: stop}
+	e := &Election{client: c, wanted: wanted, stop: stop}
 	go e.campaign(ctx)
 	return e, nil
 }
@@ -210,56 +164,19 @@ func (e *Election) campaign(ctx context.Context) {
 	}
 }
 
+// lead publishes the term, and returns when it has ended.
 func (e *Election) lead(ctx context.Context, t *term) {
-	t.held().DelayClose()
-	// Resign at once if the election or the client was closed before the term was stored, or if the lock has already
-	// expired, for example during a slow OnError or a pause of the process.
-	if e.term.Store(t); ctx.Err() != nil || e.client.State() == Closed || t.Remaining() == 0 {
-		_ = e.Resign()
-		return
-	}
-	returned, remaining := make(chan struct{}), make(chan []func(LostCause), 1)
-	go func() { remaining <- e.awaitLoss(t, returned) }()
-	// Do not start the work after Close, because no listener would stop it.
-	if e.options.OnElected != nil && ctx.Err() == nil {
-		e.options.OnElected(t.Token())
-	}
-	close(returned)
-	<-t.ended
-	t.tell(<-remaining)
-}
-
-// awaitLoss waits for the term to end, and calls the listeners if it was lost. It returns the listeners that must still
-// run after OnElected has returned.
-func (e *Election) awaitLoss(t *term, returned <-chan struct{}) (later []func(LostCause)) {
-	select {
-	case <-t.lost:
-	case <-t.ended:
-	}
-	if !e.term.CompareAndSwap(t, nil) {
-		t.awaitReturn(returned)
-		return nil // the process has resigned, which is not a loss
-	}
-	now := []func(LostCause){e.options.OnDeposed, e.onLoss}
-	if !t.awaitReturn(returned) {
-		// A closing client waits for OnElected, so call both listeners now. Either of them may be the one that stops
-		// it.
-		if t.cause.Loss().Cause == LostClientClosed {
-			later = now[1:]
-		} else {
-			now, later = now[1:], now
+	// A Close that came before the term was stored has found nothing to resign, so the term must end at once.
+	if e.term.Store(t); ctx.Err() == nil {
+		select {
+		case <-t.lost:
+		case <-t.ended:
 		}
 	}
-	t.tell(now)
-	if t.cause.Loss().Cause == LostClientClosed {
-		// OnElected may still be doing the work, so wait for it before the release. The closing client has its own time
-		// limit.
-		<-returned
-		t.tell(later)
-		later = nil
+	if e.term.CompareAndSwap(t, nil) {
+		_ = t.end()
 	}
-	_ = t.end()
-	return later
+	<-t.ended
 }
 
 func (e *Election) lock() *Lock {

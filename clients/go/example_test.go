@@ -82,7 +82,7 @@ func ExampleMinHold() {
 		err := client.WithLock(context.Background(), "nightly-report", func(context.Context, *fencelock.Lock) error {
 			fmt.Println("replica", replica, "writes the report")
 			return nil
-		}, fencelock.Wait(0), fencelock.MinHold(5*time.Minute))
+		}, fencelock.MinHold(5*time.Minute))
 		if err != nil && !errors.Is(err, fencelock.ErrLockTimeout) {
 			log.Fatal(err)
 		}

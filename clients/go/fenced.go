@@ -13,7 +13,7 @@ import (
 )
 
 // Grant supplies the lock name and token for a fenced transaction. Pass a *Lock, or your own type with a name and
-// token that you received from another process.
+// token that you received from another process. An *Election is refused: use the lock of [Client.Lead].
 type Grant interface {
 	Name() string
 	Token() uint64
@@ -242,6 +242,10 @@ func grantedSlots(lock Grant, m Member) []int {
 func membersOf(lock Grant) (members []Member, err error) {
 	if lock == nil || lock == (*Lock)(nil) {
 		return nil, invalidArgument("lock", "the lock is nil")
+	}
+	if _, isElection := lock.(interface{ IsLeader(time.Duration) bool }); isElection {
+		return nil, invalidArgument("lock", "a fence does not accept an election, because work from an earlier leadership "+
+			"would get the current token: use the lock that Client.Lead passes to the work")
 	}
 	members = []Member{{Name: lock.Name(), Mode: "exclusive", Slot: NoSlot}}
 	if held, ok := lock.(heldGrant); ok {

@@ -6,9 +6,6 @@ package fencelock
 import (
 	"context"
 	"errors"
-	"log"
-	"os"
-	"strings"
 	"testing"
 	"time"
 )
@@ -38,16 +35,17 @@ func TestNoWorkStartsUnderALostLock(t *testing.T) {
 	}
 }
 
-func TestNoListenerRunsForALeadershipThatIsLostBeforeItsStart(t *testing.T) {
+func TestALeadershipThatIsLostBeforeItsStartEnds(t *testing.T) {
 	client, _ := newGrant(t)
 	lock, err := client.Acquire(context.Background(), t.Name()+"/lost", MaxHold(300*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
 	<-lock.Lost()
-	e := &Election{client: client, onLoss: func(LostCause) { t.Error("the loss is reported") }}
-	e.options.OnElected = func(uint64) { t.Error("OnElected has run") }
-	e.lead(context.Background(), &term{lock, make(chan struct{})})
+	e := &Election{client: client}
+	if e.lead(context.Background(), &term{lock, make(chan struct{})}); e.IsLeader(0) || e.Token() != 0 {
+		t.Error("the election still leads")
+	}
 }
 
 func TestABlockedOnErrorHoldsUpNoWait(t *testing.T) {
@@ -63,40 +61,6 @@ func TestABlockedOnErrorHoldsUpNoWait(t *testing.T) {
 	}
 }
 
-type logLines chan string
-
-func (lines logLines) Write(line []byte) (int, error) {
-	lines <- string(line)
-	return len(line), nil
-}
-
-func TestAListenerThatKeepsTheProcessFromLeadingIsLogged(t *testing.T) {
-	lines := make(logLines, 100)
-	log.SetOutput(lines)
-	defer log.SetOutput(os.Stderr)
-	client, _ := newGrant(t)
-	for slow, words := range map[string]string{"OnElected": "OnElected", "OnDeposed": "a listener for its loss"} {
-		started, mayReturn := make(chan uint64, 100), make(chan struct{})
-		options := ElectionOptions{MaxHold: time.Second, OnElected: func(token uint64) { started <- token },
-			OnDeposed: func(LostCause) { <-mayReturn }}
-		if slow == "OnElected" {
-			options = ElectionOptions{OnElected: func(token uint64) { started <- token; <-mayReturn }}
-		}
-		election, err := client.NewElection(slow, options)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if <-started; slow == "OnElected" {
-			_ = election.Resign()
-		}
-		for !strings.Contains(<-lines, slow+" has ended, but "+words+" is still running") {
-		}
-		close(mayReturn)
-		<-started
-		election.Close()
-	}
-}
-
 // racingContext is a context that calls afterCheck just after each call of Err.
 type racingContext struct {
 	context.Context
@@ -108,12 +72,11 @@ func (c racingContext) Err() error {
 	return c.Context.Err()
 }
 
-func TestOnElectedDoesNotStartAfterAClose(t *testing.T) {
+func TestNoLeadershipOutlastsAClose(t *testing.T) {
 	for _, closed := range []string{"client", "election", "election after the first check"} {
 		client, lock := newGrant(t)
 		ctx, stop := context.WithCancel(context.Background())
 		e := &Election{client: client, stop: stop}
-		e.options.OnElected = func(uint64) { t.Errorf("OnElected ran despite the close of the %s", closed) }
 		switch closed {
 		case "client":
 			client.Close()
@@ -129,7 +92,7 @@ func TestOnElectedDoesNotStartAfterAClose(t *testing.T) {
 	}
 }
 
-func TestAClosingClientLeadsUntilTheRepeatedListenerHasEnded(t *testing.T) {
+func TestAClosingClientLeadsUntilItsWorkHasEnded(t *testing.T) {
 	client, _ := newGrant(t)
 	rival, err := NewClient(Options{TTL: time.Hour, Timeout: time.Minute})
 	if err != nil {
@@ -137,22 +100,15 @@ func TestAClosingClientLeadsUntilTheRepeatedListenerHasEnded(t *testing.T) {
 	}
 	defer rival.Close()
 	name := t.Name() + "/leader"
-	started, mayReturn, attempts := make(chan struct{}), make(chan struct{}), make(chan error, 2)
-	_, err = client.NewElectionWithOnLoss(name, ElectionOptions{OnElected: func(uint64) { close(started); <-mayReturn }},
-		func(LostCause) {
-			ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-			defer cancel()
-			_, err := rival.Acquire(ctx, name)
-			attempts <- err
-		})
-	if err != nil {
-		t.Fatal(err)
-	}
-	<-started
-	go client.Close()
-	first := <-attempts
-	close(mayReturn)
-	if second := <-attempts; first == nil || second == nil {
-		t.Errorf("the rival has led beside a listener: %v, %v", first, second)
+	err = client.Lead(context.Background(), name, func(ctx context.Context, _ *Lock) error {
+		go client.Close()
+		<-ctx.Done()
+		if _, err := rival.Acquire(context.Background(), name, Wait(300*time.Millisecond)); !errors.Is(err, ErrLockTimeout) {
+			t.Errorf("the rival got %v while the work ran", err)
+		}
+		return ctx.Err()
+	})
+	if !errors.Is(err, ErrLockLost) {
+		t.Errorf("got %v", err)
 	}
 }

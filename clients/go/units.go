@@ -1,6 +1,7 @@
 package fencelock
 
 import (
+	"fmt"
 	"log"
 	"sync"
 	"time"
@@ -8,14 +9,18 @@ import (
 
 var warnedOptions sync.Map
 
-// warnOfMissingUnit warns, once per option, if a limit is shorter than a second. A bare number counts as nanoseconds,
-// so a time that was meant as seconds or milliseconds would protect nothing. It is not an error, because a computed
-// time, such as the rest of a period, can correctly be that short.
-func warnOfMissingUnit(option string, limit time.Duration) {
-	if limit <= 0 || limit >= time.Second {
-		return
+// checkUnit rejects a limit under a millisecond. A bare number counts as nanoseconds, so a time that was meant as seconds
+// would protect nothing. A longer limit under a second causes only a warning, because a computed time, such as the rest
+// of a period, can correctly be that short.
+func checkUnit(option string, limit time.Duration) error {
+	if limit > 0 && limit < time.Millisecond {
+		return invalidArgument(option, fmt.Sprintf("%s is only %v: multiply it by a unit such as time.Second. For a "+
+			"computed time, pass max(d, time.Millisecond)", option, limit))
 	}
-	if _, hasWarned := warnedOptions.LoadOrStore(option, true); !hasWarned {
-		log.Printf("fencelock: %s is only %v: did you forget a unit such as time.Second?", option, limit)
+	if limit > 0 && limit < time.Second {
+		if _, hasWarned := warnedOptions.LoadOrStore(option, true); !hasWarned {
+			log.Printf("fencelock: %s is only %v: did you forget a unit such as time.Second?", option, limit)
+		}
 	}
+	return nil
 }

@@ -12,7 +12,7 @@ func TestAHoldTimeWithoutAUnitIsReported(t *testing.T) {
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)
 	for name, option := range map[string]func(time.Duration) LockOption{"MinHold": MinHold, "MaxHold": MaxHold} {
-		for limit, isReported := range map[time.Duration]bool{300: true, 3600000: true, 0: false, time.Second: false} {
+		for limit, isReported := range map[time.Duration]bool{time.Millisecond: true, 3600000: true, 0: false, time.Second: false} {
 			logged.Reset()
 			warnedOptions.Delete(name)
 			if _, err := newLockOptions([]Member{{Name: "job"}}, []LockOption{option(limit)}); err != nil {

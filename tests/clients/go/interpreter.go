@@ -277,27 +277,22 @@ func (c *command) lead(client *fencelock.Client) (fields, error) {
 
 func (c *command) elect(client *fencelock.Client) (_ fields, err error) {
 	options := fencelock.ElectionOptions{
-		MaxHold:   c.time("max_hold"),
-		Value:     c.text["value"],
-		OnElected: func(token uint64) { c.say("elected", fields{"token": token}) },
-		OnDeposed: func(cause fencelock.LostCause) { c.say("deposed", fields{"cause": cause}) },
-		OnError:   choose(c.flag("listen"), func(err error) { c.say("failed", errorFields(err)) }, nil),
+		MaxHold: c.time("max_hold"),
+		Value:   c.text["value"],
+		OnError: choose(c.flag("listen"), func(err error) { c.say("failed", errorFields(err)) }, nil),
 	}
-	var onLoss func(fencelock.LostCause)
-	if c.flag("slow") {
-		work, stop := context.WithCancel(context.Background())
-		tell := func(name string) { c.say("listener", fields{"name": name}) }
-		options.OnElected = func(token uint64) {
-			c.say("elected", fields{"token": token})
-			<-work.Done()
-			time.Sleep(300 * time.Millisecond)
-			tell("returned")
-		}
-		options.OnDeposed = func(fencelock.LostCause) { tell("deposed") }
-		onLoss = func(fencelock.LostCause) { tell("loss"); stop() }
-	}
-	c.object, err = client.NewElectionWithOnLoss(c.text["name"], options, onLoss)
+	c.object, err = client.NewElection(c.text["name"], options)
 	return nil, err
+}
+
+func (c *command) progress() (err error) {
+	defer func() {
+		if refusal := recover(); refusal != nil {
+			err = refusal.(*fencelock.InvalidArgument)
+		}
+	}()
+	c.of.object.(interface{ Progress() }).Progress()
+	return nil
 }
 
 func (c *command) run() (fields, error) {
@@ -314,7 +309,7 @@ func (c *command) run() (fields, error) {
 		lock := c.of.object.(*fencelock.Lock)
 		return fields{"remaining": lock.Remaining()}, lock.Check(c.time("need"))
 	case "progress":
-		c.of.object.(interface{ Progress() }).Progress()
+		return nil, c.progress()
 	case "release":
 		return nil, c.of.object.(*fencelock.Lock).Release()
 	case "extend":

@@ -21,6 +21,8 @@ import ("context"; "errors"; "testing"; "time"
 var reached = errors.New("the application's function ran")
 func schedule(context.Context, uint64) error { return reached }
 var transfer = schedule
+var invoiceIDs = []string{"INV-55102"}
+func payInvoice(context.Context, *fencelock.Lock, string) error { return reached }
 func show(...any) error { return reached }
 type transaction struct{}
 func (transaction) ExecContext(context.Context, string, ...any) (any, error) { return nil, reached }
@@ -48,7 +50,7 @@ OPTIONS = """package main
 import ("context"; "database/sql"; "fmt"; "log"; "testing"; "time"
     . "github.com/fencelock/fencelock/clients/go"
     "github.com/fencelock/fencelock/clients/go/fencelocktest")
-var (secret string; other Grant; start func(uint64); stop func(LostCause))
+var (secret string; other Grant)
 var _ = []any{[]Options{%s}, []ElectionOptions{%s}, []HistoryOptions{%s}, [][]FenceOption{%s}}
 func TestOptions(t *testing.T) {
     client := fencelocktest.New(t).Client(t)

@@ -212,28 +212,6 @@ func TestCloseWaitsForWorkUntilTheTimeoutOrTheTTL(t *testing.T) {
 	}
 }
 
-func TestOnDeposedRunsBesideAndAfterASlowOnElected(t *testing.T) {
-	var once sync.Once
-	events, stop := make(chan string, 9), make(chan struct{})
-	election, err := connect(t, fencelock.Options{}).NewElection(t.Name(), fencelock.ElectionOptions{
-		OnElected: func(uint64) { events <- "elected"; <-stop; events <- "returned" },
-		OnDeposed: func(fencelock.LostCause) { events <- "deposed"; once.Do(func() { close(stop) }) }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer election.Close()
-	<-events
-	if err := node.Lose(t.Name()); err != nil {
-		t.Fatal(err)
-	}
-	for _, expected := range []string{"deposed", "returned", "deposed", "elected"} {
-		waitFor(t, expected, func() bool { return len(events) > 0 })
-		if event := <-events; event != expected {
-			t.Fatal(event, "instead of", expected)
-		}
-	}
-}
-
 func TestTheEndOfALeaseCancelsTheWorkOfAClosedClient(t *testing.T) {
 	t.Parallel()
 	client := connect(t, fencelock.Options{})
@@ -330,18 +308,6 @@ func silentEndpoint(t *testing.T) string {
 func TestAClientLeavesASilentEndpointOfItsList(t *testing.T) {
 	list := fencelock.Endpoints(silentEndpoint(t), silentEndpoint(t), node.Endpoints)
 	acquire(t, connect(t, fencelock.Options{Endpoints: list}), t.Name())
-}
-
-func TestAListenerCanCloseItsElection(t *testing.T) {
-	client, elections, closed := connect(t, fencelock.Options{}), make(chan *fencelock.Election), make(chan struct{})
-	election, err := client.NewElection(t.Name(), fencelock.ElectionOptions{
-		OnElected: func(uint64) { (<-elections).Close(); close(closed) }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	elections <- election
-	<-closed
-	acquire(t, client, t.Name(), fencelock.Wait(0))
 }
 
 func TestAClusterThatWasNeverReachedFailsAnAcquireButNotACandidate(t *testing.T) {

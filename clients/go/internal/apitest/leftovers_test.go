@@ -107,11 +107,12 @@ func TestReleasedRefusedCancelledAndLostLocksLeaveNothing(t *testing.T) {
 func TestQueriesWatchesAndElectionsLeaveNothing(t *testing.T) {
 	client, name := connect(t, fencelock.Options{TTL: time.Hour, Timeout: time.Hour}), t.Name()
 	assertNothingGrows(t, func(ctx context.Context) {
-		elected := make(chan uint64, 1)
-		election, err := client.NewElection(name, fencelock.ElectionOptions{OnElected: func(token uint64) { elected <- token }})
+		election, err := client.NewElection(name, fencelock.ElectionOptions{})
 		require(t, err, nil)
 		defer election.Close()
-		<-elected
+		for !election.IsLeader(0) {
+			time.Sleep(time.Millisecond)
+		}
 		require(t, errorOf(client.DescribeContext(ctx, name)), nil)
 		require(t, errorOf(client.NamesContext(ctx, name)), nil)
 		require(t, client.WatchPrefix(ctx, name, func(fencelock.Event) error { return io.EOF }), io.EOF)

@@ -20,36 +20,25 @@ import (
 const ms = time.Millisecond
 
 type step struct {
-	Do, Name, Style                        string
-	Names                                  []string
-	Ms, Wait, Lease, Cancel, Cleanup, Poll time.Duration
-	MaxHold                                time.Duration `json:"max_hold"`
-	Form                                   int
-	Fast, Swallows, Listens, Throws        bool
-	IsBlock                                bool `json:"is_block"`
-	Body                                   []step
-	OnLost                                 []step `json:"on_lost"`
-	OnElected                              []step `json:"on_elected"`
-	OnDeposed                              []step `json:"on_deposed"`
-	OnLoss                                 []step `json:"on_loss"`
-	OnError                                []step `json:"on_error"`
+	Do, Name                         string
+	Names                            []string
+	Ms, Wait, Lease, Cancel, Cleanup time.Duration
+	MaxHold                          time.Duration `json:"max_hold"`
+	Form                             int
+	Fast, Swallows, Listens, Throws  bool
+	IsBlock                          bool `json:"is_block"`
+	Body                             []step
+	OnLost                           []step `json:"on_lost"`
+	OnError                          []step `json:"on_error"`
 }
 
 type fields map[string]any
 
-type work struct{ isStopped, isDone atomic.Bool }
-
-type candidate struct {
-	election   atomic.Pointer[fencelock.Election]
-	work       atomic.Pointer[work]
-	hasGivenUp atomic.Bool
-}
-
 type play struct {
-	prefix     string
-	client     *fencelock.Client
-	candidates sync.Map
-	isAborted  atomic.Bool
+	prefix    string
+	client    *fencelock.Client
+	elections sync.Map
+	isAborted atomic.Bool
 }
 
 var (
@@ -86,20 +75,6 @@ func nameOf(err error) string {
 		return "ModeConflict"
 	}
 	return fmt.Sprintf("%T", err)
-}
-
-// leads accepts any token for 0.
-func (c *candidate) leads(token uint64) bool {
-	e := c.election.Load()
-	return e == nil || e.IsLeader(0) && (token == 0 || token == e.Token())
-}
-
-func (c *candidate) stopWork(waits bool) {
-	if w := c.work.Load(); w != nil {
-		for w.isStopped.Store(true); waits && !w.isDone.Load(); {
-			time.Sleep(20 * ms)
-		}
-	}
 }
 
 func (p *play) log(edge, key string, all fields) {
@@ -194,17 +169,16 @@ func (p *play) close(inside []string) {
 }
 
 func (p *play) giveUp(s step) error {
-	found, _ := p.candidates.Load(s.Name)
-	c, _ := found.(*candidate)
-	if c == nil || c.election.Load() == nil {
+	found, _ := p.elections.Load(s.Name)
+	election, _ := found.(*fencelock.Election)
+	if election == nil {
 		return nil
 	}
 	return p.span(s.Do, fields{"of": s.Name}, func(string, fields) error {
-		c.hasGivenUp.Store(true)
-		if c.stopWork(true); s.Do == "resign" {
-			return c.election.Load().Resign()
+		if s.Do == "resign" {
+			return election.Resign()
 		}
-		c.election.Load().Close()
+		election.Close()
 		return nil
 	})
 }
@@ -319,49 +293,14 @@ func (p *play) term(ctx context.Context, s step, lock *fencelock.Lock) error {
 }
 
 func (p *play) elect(s step) error {
-	c := &candidate{}
-	p.candidates.Store(s.Name, c)
-	stopper := func(what string, steps []step, style string) func(fencelock.LostCause) {
-		return func(fencelock.LostCause) {
-			p.listen(what, fields{"of": s.Name}, steps, func() {
-				if s.Style == style {
-					c.stopWork(style == "thread")
-				}
-			})
-		}
-	}
 	options := fencelock.ElectionOptions{
-		MaxHold:   s.MaxHold * ms,
-		OnDeposed: stopper("on_deposed", s.OnDeposed, "thread"),
-		OnError:   func(error) { p.listen("on_error", fields{"of": s.Name}, s.OnError, func() {}) },
-		OnElected: func(token uint64) {
-			p.listen("on_elected", fields{"of": s.Name, "token": token, "is_valid": c.leads(token)}, s.OnElected, func() {
-				w := &work{}
-				if c.work.Store(w); s.Style == "thread" {
-					go p.lead(s, c, w, token)
-				} else {
-					p.lead(s, c, w, token)
-				}
-			})
-		},
+		MaxHold: s.MaxHold * ms,
+		OnError: func(error) { p.listen("on_error", fields{"of": s.Name}, s.OnError, func() {}) },
 	}
-	return p.span("elect", fields{"of": s.Name, "style": s.Style, "max_hold": int(s.MaxHold)}, func(string, fields) error {
-		election, err := p.client.NewElectionWithOnLoss(p.prefix+"/"+s.Name, options, stopper("on_loss", s.OnLoss, "inside"))
-		c.election.Store(election)
+	return p.span("elect", fields{"of": s.Name, "max_hold": int(s.MaxHold)}, func(string, fields) error {
+		election, err := p.client.NewElection(p.prefix+"/"+s.Name, options)
+		p.elections.Store(s.Name, election)
 		return err
-	})
-}
-
-func (p *play) lead(s step, c *candidate, w *work, token uint64) {
-	defer w.isDone.Store(true)
-	until := time.Now().Add(s.Ms * ms)
-	isLost := func() bool { return s.Style == "poll" && !c.leads(0) || c.hasGivenUp.Load() && !c.leads(token) }
-	_ = p.span("work", fields{"of": s.Name, "token": token}, func(string, fields) error {
-		for !w.isStopped.Load() && !isLost() && !p.isAborted.Load() && time.Now().Before(until) {
-			time.Sleep(s.Poll * ms)
-		}
-		time.Sleep(s.Cleanup * ms)
-		return nil
 	})
 }
 
