@@ -1,5 +1,6 @@
 "use strict";
 // Validates the application's arguments. Only values that pass these checks reach native code.
+const { AsyncResource } = require("node:async_hooks");
 const { fileURLToPath } = require("node:url");
 const { inspect } = require("node:util");
 const { warnOnce } = require("./notices");
@@ -58,11 +59,24 @@ function milliseconds(value, name, max = 2 ** 32 - 1) {
 }
 
 /**
- * Validates a time for which other clients are kept out, such as minHold. It warns if the time is under a second,
- * because nothing else would reveal that the caller meant seconds.
+ * Validates the option `minHold`. It rejects a time under a second, because nothing else would reveal that the caller
+ * meant seconds.
  * @param {unknown} value @param {string} name
  */
-function protection(value, name) {
+function minHold(value, name) {
+  const ms = milliseconds(value, name);
+  if (ms > 0 && ms < 1000) {
+    throw new RangeError(`${name} must be 0 or at least 1000, not ${ms}: all times are in milliseconds. ` +
+      "For a computed time, pass Math.max(time, 1000)");
+  }
+  return ms;
+}
+
+/**
+ * Validates the option `lockDelay`. A delay under a second can be correct, so it causes only a warning.
+ * @param {unknown} value @param {string} name
+ */
+function lockDelay(value, name) {
   const ms = milliseconds(value, name);
   if (ms > 0 && ms < 1000) warnOnce(`${name} is less than a second: all times are in milliseconds`);
   return ms;
@@ -118,9 +132,12 @@ function flag(value, name) {
   return Boolean(value);
 }
 
-/** @param {unknown} value @param {string} name */
+/**
+ * Validates a listener, and binds it to the async context of the call that sets it.
+ * @param {any} value @param {string} name @returns {Function | undefined}
+ */
 function listener(value, name) {
-  if (typeof value === "function") return value;
+  if (typeof value === "function") return AsyncResource.bind(value, "fencelock");
   if (value) throw wrongType(value, name, "a function");
   return undefined;
 }
@@ -132,7 +149,8 @@ function signal(value, name) {
 }
 
 /**
- * Checks each option that is neither undefined nor null. Warns once about each unknown option.
+ * Checks each option that is neither undefined nor null. Rejects an unknown option, which may be a misspelt
+ * protection.
  * @template {Record<string, (value: unknown, name: string) => unknown>} Checks
  * @param {any} given @param {string} call @param {Checks} checks
  * @returns {{[Name in keyof Checks]?: ReturnType<Checks[Name]>}}
@@ -144,7 +162,7 @@ function options(given, call, checks) {
     throw new TypeError(`the options of ${call} must be an object with any of: ${known()}`);
   for (const name of Object.keys(given)) {
     if (!Object.hasOwn(checks, name))
-      warnOnce(`${call} ignores the unknown option "${name}": the valid options are ${known()}`);
+      throw new TypeError(`${call} has no option "${name}": remove it, or use one of ${known()}`);
   }
   /** @type {any} */
   const checked = {};
@@ -157,13 +175,13 @@ function options(given, call, checks) {
 
 /**
  * Validates the names of a set, and returns them as members. A name that is a plain string gets its mode from
- * `defaults`. A member may have `permits: 0`, as the entries of `lock.members` do.
+ * `defaults`.
  * @param {unknown[] | Set<unknown>} names @param {{shared?: boolean, permits?: number}} defaults
  */
 function members(names, defaults) {
   const list = [...names].map((each) => {
     const { name, shared, permits: limit } = typeof each === "object"
-      ? options(each, "each of names", { name: text, shared: flag, permits: count }) : { ...defaults, name: each };
+      ? options(each, "each of names", { name: text, shared: flag, permits }) : { ...defaults, name: each };
     return { name: text(name, "each of names"), shared, permits: limit };
   });
   if (list.length === 0) throw new RangeError("names must not be an empty list");
@@ -172,5 +190,5 @@ function members(names, defaults) {
 
 module.exports = {
   text, file, endpoints, time, milliseconds, wait, lease, count, permits, take, flag, listener, signal, options,
-  members, protection,
+  members, minHold, lockDelay,
 };

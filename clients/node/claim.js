@@ -1,10 +1,9 @@
 "use strict";
 // Implements claim(), which fences a transaction that the application manages. fenced.d.ts documents it.
 const { Fence, drive, storeNamed } = require("./fence");
-const { refuseMikroOrm } = require("./fence-drivers");
+const { isMikroOrm } = require("./fence-drivers");
 const { frameworkOf, storeNameOf } = require("./fence-frameworks");
 const { SQLITE, FenceError } = require("./fence-stores");
-const { warnOnce } = require("./notices");
 /** @import { ClaimOptions, Grant } from "./fenced" */
 /** @import { Adapter } from "./fence-frameworks" */
 
@@ -26,9 +25,10 @@ class WatchedPromise extends Promise {
   }
 }
 
-/** @param {any} transaction @param {Grant | readonly Grant[]} lock @param {any[]} rest */
-function claim(transaction, lock, ...rest) {
-  refuseMikroOrm(transaction);
+/** @param {any} given @param {Grant | readonly Grant[]} lock @param {any[]} rest */
+function claim(given, lock, ...rest) {
+  const manager = isMikroOrm(given) ? given : undefined;
+  const transaction = manager ? transactionOf(manager) : given;
   // Look for a framework before treating the argument as a function, because the transactions of Knex and postgres.js
   // are functions too.
   const framework = frameworkOf(transaction);
@@ -42,7 +42,27 @@ function claim(transaction, lock, ...rest) {
       { reason: "NO_TRANSACTION" });
   }
   const claiming = claimThroughAdapter(framework.adapt(transaction), fence);
-  return claiming ? warnUnlessAwaited(claiming) : undefined;
+  // MikroORM answers queries from its identity map, which may have rows from before the claim.
+  return failUnlessAwaited(manager ? Promise.resolve(claiming).then(() => manager.clear()) : claiming, fence);
+}
+
+/**
+ * Returns the transaction of MikroORM's EntityManager. It refuses unflushed changes, which clear() would drop.
+ * @param {any} manager
+ */
+function transactionOf(manager) {
+  const transaction = manager.getTransactionContext();
+  if (!transaction) {
+    throw new FenceError("a claim outside a transaction protects nothing: call claim(em, lock) inside em.transactional()",
+      { reason: "NO_TRANSACTION" });
+  }
+  const unit = manager.getUnitOfWork();
+  unit.computeChangeSets();
+  if (unit.getChangeSets().length > 0 || unit.getCollectionUpdates().length > 0) {
+    throw new FenceError("the EntityManager has unflushed changes, which the claim would drop: make them after the claim, or " +
+      "call `await em.flush()` first if they do not depend on this lock", { reason: "PENDING_CHANGES" });
+  }
+  return transaction;
 }
 
 /** @param {Adapter} adapter @param {Fence} fence */
@@ -57,26 +77,29 @@ function claimThroughAdapter({ dialect, execute, takesNoValues }, fence) {
 /** @param {unknown} execute @param {Grant | readonly Grant[]} lock @param {string} name @param {ClaimOptions} [options] */
 function claimThroughFunction(execute, lock, name, options) {
   if (typeof execute !== "function") {
-    throw new TypeError("claim() takes a transaction of Drizzle, Knex, Kysely, postgres.js, Prisma, Sequelize or TypeORM, or a "
-      + "connection of pg, mysql2 or better-sqlite3. For any other driver, execute must be a function that runs one statement");
+    throw new TypeError("claim() takes a transaction of Drizzle, Knex, Kysely, MikroORM, postgres.js, Prisma, Sequelize or "
+      + "TypeORM, or a connection of pg, mysql2 or better-sqlite3. For any other driver, execute must be a function that "
+      + "runs one statement");
   }
-  const store = storeNamed(name);
-  return drive(new Fence(lock, options).join(store), (sql) => {
+  const store = storeNamed(name), fence = new Fence(lock, options);
+  const claiming = drive(fence.join(store), (sql) => {
     const result = execute(sql);
     // SQLite needs no result: its refusal of a second BEGIN already proves that the statements run.
     return store === SQLITE ? result : requireResult(result);
   });
+  return failUnlessAwaited(claiming, fence);
 }
 
 /**
- * Wraps the promise of a claim, and warns if it was not awaited. The database's guards cannot detect that mistake, in
- * which the reads run before the claim.
- * @param {Promise<void>} claiming
+ * Wraps the promise of a claim, and rejects it if it was not awaited. The database's guards cannot detect that mistake,
+ * in which the reads run before the claim.
+ * @param {void | Promise<void>} claiming It is undefined with a synchronous driver. @param {Fence} fence
  */
-function warnUnlessAwaited(claiming) {
+function failUnlessAwaited(claiming, fence) {
+  if (!claiming) return undefined;
   /** @type {WatchedPromise} */
   const watched = new WatchedPromise((resolve) => resolve(claiming.finally(() => {
-    if (!watched.isAwaited) warnOnce("claim() was not awaited, so the reads after it may be outdated: write `await claim(...)`");
+    if (!watched.isAwaited) throw fence.notAwaited();
   })));
   return watched;
 }
@@ -94,7 +117,7 @@ function requireResult(promise) {
       throw new TypeError("execute must return the driver's result, as in (sql) => transaction.raw(sql): otherwise the " +
         "statement may not have run, and the token would not be checked");
     }
-    if (isFromReconnectingDriver(result)) warnOnce(RECONNECTS);
+    refuseReconnectingDriver(result);
   });
 }
 

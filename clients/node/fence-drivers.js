@@ -8,7 +8,7 @@ const { MYSQL, POSTGRESQL, FenceError } = require("./fence-stores");
  * @typedef {object} Link A database connection that is used for one fenced transaction.
  * @property {Store} store
  * @property {{ query(sql: string): Promise<unknown> }} connection
- * @property {boolean} isPool
+ * @property {import("node:events").EventEmitter} [pool] The pool that lent the connection, if any.
  * @property {object} identity An object that is the same for all wrappers of this connection.
  * @property {() => Promise<boolean>} isInTransaction
  * @property {(isolation?: string) => Promise<unknown>} begin
@@ -26,7 +26,8 @@ const SERVER_STATUS_AUTOCOMMIT = 2;
 
 /** @param {any} database @returns {Promise<Link>} */
 function linkTo(database) {
-  refuseMikroOrm(database);
+  if (isMikroOrm(database))
+    throw new TypeError("fenced() does not take an EntityManager: call `await claim(em, lock)` inside em.transactional()");
   if (isMysql2(database)) return mysql2Link(database.promise?.() ?? database);
   if (isPg(database)) return pgLink(database);
   throw new TypeError("database must be a pool or connection of pg or mysql2, or a database of better-sqlite3, not "
@@ -34,15 +35,11 @@ function linkTo(database) {
 }
 
 /**
- * Throws if the object is an EntityManager of MikroORM. It could be mistaken for a mysql2 pool, because it has the same
- * methods. It also caches the rows that it has read, which may be outdated after a claim.
+ * Returns whether the object is an EntityManager of MikroORM. Test this before isMysql2(), whose methods it also has.
  * @param {any} object
  */
-function refuseMikroOrm(object) {
-  if (typeof object?.getTransactionContext !== "function" || typeof object.getUnitOfWork !== "function") return;
-  throw new FenceError("an EntityManager of MikroORM cannot be fenced directly, and answers queries from its identity map: inside "
-    + "em.transactional(), call `await claim(em.getTransactionContext(), lock)` and then `em.clear()`, before the first query "
-    + "(see docs/reference/node.md#mikroorm)", { reason: "NO_TRANSACTION" });
+function isMikroOrm(object) {
+  return typeof object?.getTransactionContext === "function" && typeof object.getUnitOfWork === "function";
 }
 
 /** @param {any} database */
@@ -73,7 +70,7 @@ async function pgLink(database) {
   ignoreErrorEvents(connection);
   return {
     store: POSTGRESQL,
-    isPool,
+    pool: isPool ? database : undefined,
     identity: connection,
     connection,
     async isInTransaction() {
@@ -109,7 +106,7 @@ async function mysql2Link(database) {
   ignoreErrorEvents(connection.connection);
   return {
     store: MYSQL,
-    isPool,
+    pool: isPool ? database.pool ?? database : undefined,
     identity: connection.connection,
     connection,
     async isInTransaction() {
@@ -137,4 +134,4 @@ async function mysql2Link(database) {
   };
 }
 
-module.exports = { ignoreErrorEvents, isMysql2, isPg, linkTo, refuseMikroOrm };
+module.exports = { ignoreErrorEvents, isMikroOrm, isMysql2, isPg, linkTo };

@@ -3,7 +3,7 @@
 //
 // So that every driver can run them, the statements return no result that must be read. Except for a BoundStatement,
 // they have no parameters, and contain no characters that drivers treat as placeholders.
-const { FencelockError, InvalidArgument, LockLost } = require("./errors");
+const { FencelockError, InvalidArgument } = require("./errors");
 /** @import { Grant, GrantedName } from "./fenced" */
 
 /** @typedef {{ resource: string, token: bigint, isShared: boolean }} Claim */
@@ -136,9 +136,12 @@ function claimsOfLock(lock, resource) {
   if (lock instanceof Promise) throw new TypeError("lock must be a lock, not a promise: await client.acquire()");
   if (typeof lock?.name !== "string" || !(typeof lock.token === "bigint" || Number.isSafeInteger(lock.token)))
     throw new TypeError("lock must have a name, and a token that is a safe integer or a BigInt");
+  if ("isLeader" in lock) {
+    throw new InvalidArgument(`${lock.name}: a fence does not accept an election, because work from an earlier leadership ` +
+      "would get the current token. Use the lock that client.lead(name, work) passes to the work", { field: "lock" });
+  }
   lock.check?.();
   const { name } = lock, token = BigInt(lock.token);
-  if (token === 0n && "isLeader" in lock) throw new LockLost(`${name}: this process is not the leader`);
   if (token <= 0n || token >= 2n ** 63n)
     throw new InvalidArgument(`${name}: ${token} is not a valid fencing token; use a strict lock, not a fast one`,
       { field: "lock" });

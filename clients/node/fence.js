@@ -20,6 +20,8 @@ const DEFAULT_TTL = 10000;
 const LIMIT_MAX = 2 ** 31 - 1; // the largest lock_timeout that PostgreSQL accepts
 const MYSQL_CANNOT_PREPARE = "1295";
 const MYSQL_OUTSIDE = "32008"; // the error that fencelock_require_transaction() raises outside a transaction
+/** The reasons of the errors after which the work may have committed without the fence. */
+const UNFENCED_WRITES = ["TRANSACTION_ENDED", "OTHER_CONNECTION"];
 const BLOCKER = "another transaction has the fence row locked. That transaction belongs to a paused holder, or was left " +
   "open after its lock was released";
 
@@ -32,8 +34,6 @@ class Fence {
   /** @param {Grant | readonly Grant[]} lock @param {ClaimOptions | undefined} options */
   constructor(lock, options) {
     const { resource, wait, ...others } = options ?? {};
-    // An unknown option is an error instead of a warning: if `resource` were misspelt, the fence would protect
-    // something else.
     const [field] = Object.keys(others);
     if (field)
       throw new InvalidArgument(`unknown option ${field}: claim() and fenced() accept resource and wait, and ` +
@@ -62,10 +62,18 @@ class Fence {
     for (const record of this.#records) record.close(this);
   }
 
+  /** Returns the error for a claim that was not awaited, and makes the blocks of its locks fail with it. */
+  notAwaited() {
+    const error = new FenceError("claim() was not awaited, so the reads after it may be outdated: write " +
+      "`await claim(...)`, with the `await` on the call itself", { reason: "NOT_CLAIMED" });
+    for (const record of this.#records) record.unawaitedClaim = error;
+    return error;
+  }
+
   /** @param {unknown} error */
   failed(error) {
     this.close();
-    if (error instanceof FenceError && error.reason === "TRANSACTION_ENDED") this.note("unknown");
+    if (error instanceof FenceError && UNFENCED_WRITES.includes(error.reason)) this.note("unknown");
     for (const record of this.#records) record.report(error);
     return error;
   }

@@ -9,8 +9,8 @@ export interface GrantedName {
 }
 
 /**
- * The lock name and token for a fenced transaction. Pass a Lock, an Election, or your own object with a name and
- * token that you received from another process.
+ * The lock name and token for a fenced transaction. Pass a Lock, or your own object with a name and token that you
+ * received from another process. An Election is refused: use the lock of lead().
  */
 export interface Grant extends GrantedName {
   readonly token: number | bigint;
@@ -66,7 +66,7 @@ export type FencedResult<D, T> = D extends { pragma: unknown } ? T : Promise<Awa
  * error rolls the transaction back.
  *
  * `database` is a pg or mysql2 pool or connection, or a better-sqlite3 database. Only the connection that is passed
- * to `work` is protected.
+ * to `work` is protected, so the call fails if `work` uses the pool instead.
  */
 export function fenced<D extends object, T>(
   database: D, lock: Grant | readonly Grant[], work: (connection: FencedConnection<D>) => T): FencedResult<D, T>;
@@ -84,8 +84,8 @@ export type ClaimResult<T> =
  * reads may be outdated. Roll back after any error.
  *
  * Pass a Drizzle, Knex, Kysely, postgres.js 4, Prisma, Sequelize or TypeORM transaction. You can also pass a pg,
- * mysql2 or better-sqlite3 connection on which you have begun a transaction. With MikroORM, pass
- * `em.getTransactionContext()`, and then call `em.clear()`, or its identity map returns rows from before the claim.
+ * mysql2 or better-sqlite3 connection on which you have begun a transaction. With MikroORM, pass the EntityManager,
+ * whose identity map the claim then clears. Always await the claim, or it fails.
  */
 export function claim<T extends object>(transaction: T, lock: Grant | readonly Grant[], options?: ClaimOptions): ClaimResult<T>;
 /**
@@ -107,7 +107,7 @@ export function claim<R>(
 export function isRetryable(error: unknown): boolean;
 
 /**
- * The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED, NO_KIT or
- * DRIVER_RECONNECTS.
+ * The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED, NO_KIT,
+ * NOT_CLAIMED, OTHER_CONNECTION, PENDING_CHANGES or DRIVER_RECONNECTS.
  */
 export class FenceError extends FencelockError {}

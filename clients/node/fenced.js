@@ -7,7 +7,7 @@ const { Fence, drive } = require("./fence");
 const { linkTo } = require("./fence-drivers");
 const { Loan } = require("./fence-loan");
 const { SQLITE, FenceError, inTransaction } = require("./fence-stores");
-const { warn } = require("./notices");
+const { warnOnce } = require("./notices");
 /** @import { FenceOptions, Grant } from "./fenced" */
 /** @import { Link } from "./fence-drivers" */
 
@@ -19,11 +19,13 @@ const ISOLATION = /^(read uncommitted|read committed|repeatable read|serializabl
 
 /**
  * The fenced transactions that enclose the running code.
- * @type {AsyncLocalStorage<{ database: unknown, isOpen: boolean }[]>}
+ * @type {AsyncLocalStorage<{ database: unknown, isOpen: boolean, pool?: object, hasUsedPool?: boolean }[]>}
  */
 const enclosing = new AsyncLocalStorage();
 /** The connections that are in a fenced transaction. @type {WeakSet<object>} */
 const busy = new WeakSet();
+/** @type {WeakMap<object, { users: number, note(): void }>} */
+const poolWatches = new WeakMap();
 
 /** @param {any} database @param {Arguments} rest */
 function fenced(database, ...rest) {
@@ -89,7 +91,7 @@ async function transactOnLink(link, plan) {
     if (!wasBusy) busy.delete(link.identity);
     // Close the application's own connection if the rollback failed. The transaction may still be open, so the
     // application's later writes would never commit.
-    if (hasBegun && !isReusable && !link.isPool) link.close();
+    if (hasBegun && !isReusable && !link.pool) link.close();
     link.release(isReusable);
   }
 }
@@ -109,16 +111,41 @@ async function beginAndCommit(link, { fence, isolation, work }) {
 /** @param {Link} link @param {Work} work */
 async function runWork(link, work) {
   const loan = new Loan(), close = () => { loan.isOpen = false; };
-  const stopWatching = link.watchEnd?.(close);
+  const stopWatching = link.watchEnd?.(close), stopWatchingPool = link.pool && watchPool(link.pool);
+  const own = enclosing.getStore()?.at(-1);
+  if (own) own.pool = link.pool;
   try {
     const result = await work(loan.view(link.connection));
-    if (link.isPool && !loan.isUsed)
-      warn("the callback of fenced() did not use its connection: statements on the pool are not protected");
+    if (loan.isUsed || !link.pool) return result;
+    if (own?.hasUsedPool) {
+      throw new FenceError("the callback of fenced() used the pool instead of its connection, so its statements were not " +
+        "protected: send them through the callback's argument, as in (tx) => tx.query(...)", { reason: "OTHER_CONNECTION" });
+    }
+    // Work without a statement is correct, as for an empty batch. But work without a parameter may use another pool.
+    if (work.length === 0) warnOnce("the callback of fenced() ignores its connection: no other connection is protected");
     return result;
   } finally {
     close();
     stopWatching?.();
+    stopWatchingPool?.();
   }
+}
+
+/**
+ * Records which fenced transactions take a further connection from the pool. All transactions on a pool share one
+ * listener, because Node.js warns of more than ten.
+ * @param {import("node:events").EventEmitter} pool @returns {() => void} A function that stops watching.
+ */
+function watchPool(pool) {
+  const watch = poolWatches.get(pool) ?? {
+    users: 0,
+    note() {
+      for (const each of enclosing.getStore() ?? []) each.hasUsedPool ||= each.pool === pool;
+    },
+  };
+  poolWatches.set(pool, watch);
+  if (watch.users++ === 0) pool.on?.("acquire", watch.note);
+  return () => --watch.users === 0 && pool.off?.("acquire", watch.note);
 }
 
 /**

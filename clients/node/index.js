@@ -21,7 +21,7 @@ const { text, file, flag, count, milliseconds } = check;
 const LEASE_ID_SIZE = 40;
 const STALE = -19;
 const OPTIONS = {
-  endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: check.protection, timeout: milliseconds,
+  endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: check.lockDelay, timeout: milliseconds,
   ca: file, cert: file, key: file, serverName: text, credential: text, credentialFile: file, onState: check.listener,
   backgroundRelease: flag,
 };

@@ -150,11 +150,6 @@ EXPORTED void relay_on_elected(void *ctx, void *election, uint64_t token)
     relay("elected", ctx, (int64_t)token, election, NULL);
 }
 
-EXPORTED void relay_on_deposed(void *ctx, void *election, int cause)
-{
-    relay("deposed", ctx, cause, election, NULL);
-}
-
 EXPORTED void relay_on_election_error(void *ctx, void *election, const void *error)
 {
     relay("failed", ctx, 0, error, election);

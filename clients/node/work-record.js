@@ -31,6 +31,16 @@ class WorkRecord {
    * still roll back.
    */
   #isInDoubt = false;
+  /** How often isValid() has returned false. The work may have stopped early after such an answer. */
+  invalidAnswers = 0;
+  /** How many of those answers were followed by a successful extend(), which shows that the work has continued. */
+  #settledAnswers = 0;
+  /**
+   * The error of a claim that was not awaited. The lock's block fails with it, even if the process ignores unhandled
+   * rejections.
+   * @type {Error | undefined}
+   */
+  unawaitedClaim;
   /**
    * The first error that reported the loss, which is also the abort reason of the lock's signal. Its `commit` is kept
    * up to date, because it can be thrown after a later commit.
@@ -62,8 +72,17 @@ class WorkRecord {
    * commits.
    */
   join() {
-    this.#isInDoubt = true;
+    this.doubt();
     this.note("unknown");
+  }
+
+  doubt() {
+    this.#isInDoubt = true;
+  }
+
+  /** @param {number} answers The value that `invalidAnswers` had when the extension began. */
+  extendedAfter(answers) {
+    this.#settledAnswers = Math.max(this.#settledAnswers, answers);
   }
 
   /** @param {object} fence */
@@ -108,7 +127,8 @@ class WorkRecord {
    * @param {LockLost} lost
    */
   atRelease(lost) {
-    if (this.hasFinished && !this.#isInDoubt && this.#openFences.size === 0 && this.commit === "committed")
+    const isWhole = this.hasFinished && !this.#isInDoubt && this.invalidAnswers === this.#settledAnswers;
+    if (isWhole && this.#openFences.size === 0 && this.commit === "committed")
       return new LostAfterCommit(`${lost.message}, but the fenced work is committed: do not repeat it`, { loss: lost.loss });
     lost.commit = weightier(this.commit, this.hasFinished ? "unknown" : "not_committed");
     return lost;

@@ -41,9 +41,9 @@ test('client_identity', python,
 interpreters = {
     'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
     'asyncio': [['/usr/bin/python3', files('python/interpreter.py'), 'asyncio'], python_environment, [python_installed]],
-    'go': [[go_installed.full_path() / 'interpreter'], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [go_installed]],
+    'go': [[go_installed.full_path() / 'interpreter'], rig_environment, [go_installed]],
     'c': [[c_interpreter.full_path()], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1', 'NO_LEAD': '1'}, [c_interpreter]],
-    'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment + {'SIGNAL_SAFE_PROGRESS': '1'}, [node_installed]],
+    'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment, [node_installed]],
     'java': [java_interpreter, rig_environment, [java_tests]],
 }
 foreach language, interpreter : interpreters

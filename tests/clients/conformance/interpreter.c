@@ -531,8 +531,6 @@ static int do_elect(struct command *c)
                                                 .max_hold_ms = number(c, "max_hold")};
     int r;
 
-    if (number(c, "slow"))
-        return say(c, "error\ttype=Unsupported");
     r = fl_election_new(c->of->client, text(c, "name"), &options, &c->election, &error);
     return r < 0 ? r : say(c, "ok");
 }

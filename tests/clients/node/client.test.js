@@ -147,19 +147,16 @@ test("the types fit", async () => {
     "--module", "nodenext", "--lib", "es2022,dom,esnext.disposable", "types.ts"], { cwd: installed }).catch((error) => assert.fail(error.stdout));
 });
 
-test("onElected does not run after an earlier listener has closed its election", async () => {
+test("a leader's work does not start after other work has closed its client", async () => {
   const closed = new Client(undefined, { timeout: 60000 });
   await closed.acquire("closed-elections");
-  let elections, calls = 0;
-  const elected = new Promise((resolve) => {
-    const onElected = () => {
-      calls++;
-      resolve(Promise.all(elections.map((election) => election.close())));
-    };
-    elections = ["closed-elections/a", "closed-elections/b"].map((name) => closed.election(name, { onElected }));
-  });
+  let calls = 0;
+  const leading = ["closed-elections/a", "closed-elections/b"].map((name) => closed.lead(name, () => {
+    calls++;
+    closed.close();
+  }));
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300); // both grants wait for the event loop
-  await elected;
+  await Promise.all(leading);
   await closed.close();
   assert.equal(calls, 1);
 });

@@ -1,11 +1,10 @@
-// A leadership is never started once it is lost, and its listeners end before the next one begins.
+// A leadership is never started once it is lost, and its work ends before the next one begins.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
-const { on } = require("node:events");
 const { after, before, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { Client } = require("fencelock");
+const { Client, claim, fenced } = require("fencelock");
 const { TestNode } = require("fencelock/testing");
 
 const PATIENCE = 60000;
@@ -28,63 +27,58 @@ async function until(condition) {
 
 const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
-async function warningOf(words) {
-  for await (const [warning] of on(process, "warning")) if (warning.message.includes(words)) return;
+/** Runs `work` in each term, and returns a function that ends the candidacy. */
+function startLead(name, work, options) {
+  const stopper = new AbortController(), leading = client.lead(name, { ...options, signal: stopper.signal }, work);
+  return () => {
+    stopper.abort();
+    return leading;
+  };
 }
 
-for (const [slow, end] of [["onElected", "loss"], ["onElected", "resignation"], ["onDeposed", "loss"], ["onLoss", "loss"]]) {
-  test(`after a ${end}, the next leadership waits for ${slow}`, limit, async () => {
-    const name = `${slow}/${end}`;
-    let terms = 0, mayEnd = false;
-    const listener = (role) => async () => {
-      terms += role === "onElected" ? 1 : 0;
-      await until(() => mayEnd || role !== slow);
-    };
-    const election = client.election(name, { onElected: listener("onElected"), [slow]: listener(slow) });
-    await until(() => terms === 1);
-    const warning = warningOf(`${name} has ended, but ${slow} still runs: this process cannot lead again`);
-    await (end === "loss" ? node.lose(name) : election.resign());
-    await client.withLock(name, { wait: PATIENCE / 2 }, () => warning); // a candidate would be ahead in the queue
-    assert.deepEqual([terms, election.isLeader()], [1, false]);
-    mayEnd = true;
-    await until(() => terms === 2);
-    await election.close();
+test("an election refuses listeners, and names lead", () => {
+  for (const listener of ["onElected", "onDeposed", "onLoss"])
+    assert.throws(() => client.election("listeners", { [listener]() {} }), new RegExp(`"${listener}".*client.lead`));
+});
+
+test("a fence refuses an election, even while it leads", limit, async () => {
+  const election = client.election("fenced"), refusal = { field: "lock", message: /client.lead/ };
+  await until(() => election.isLeader());
+  for (const grant of [election, [election]]) {
+    assert.throws(() => claim(assert.fail, grant, "postgresql"), refusal);
+    await assert.rejects(fenced({}, grant, assert.fail), refusal);
+  }
+  await election.close();
+  assert.throws(() => claim(assert.fail, election, "postgresql"), refusal);
+});
+
+test("after a loss, the next leadership waits for the work", limit, async () => {
+  let terms = 0, mayEnd = false;
+  const stop = startLead("slow", async () => {
+    terms++;
+    await until(() => mayEnd);
   });
-}
+  await until(() => terms === 1);
+  await node.lose("slow");
+  await client.withLock("slow", { wait: PATIENCE / 2 }, () => {}); // a candidate would be ahead in the queue
+  assert.equal(terms, 1);
+  mayEnd = true;
+  await until(() => terms >= 2);
+  await stop();
+});
 
-test("onLoss stops work that onElected starts late", limit, async () => {
+test("work that is still setting up at the loss finds its signal aborted", limit, async () => {
   const calls = [];
-  const election = client.election("late", {
-    async onElected() {
-      calls.push("set-up");
-      await until(() => calls.includes("stop"));
-      calls.push("start");
-    },
-    onLoss: () => calls.push("stop"),
+  const stop = startLead("late", async (lock) => {
+    calls.push("set-up");
+    await until(() => lock.signal.aborted);
+    calls.push("stop");
   });
   await until(() => calls.length > 0);
   await node.lose("late");
-  await until(() => calls.length >= 5);
-  assert.deepEqual(calls.slice(0, 5), ["set-up", "stop", "start", "stop", "set-up"]);
-  await election.close();
-});
-
-test("a repeated onLoss that fails, or leaves the leader idle, causes a warning", limit, async () => {
-  let mustStop = false, connection;
-  const election = client.election("idle", {
-    async onElected() {
-      connection = { close() {} };
-      await until(() => mustStop);
-      [mustStop, connection] = [false, null];
-    },
-    onLoss() {
-      mustStop = true;
-      connection.close();
-    },
-  });
-  await until(() => connection);
-  await Promise.all([warningOf("failed when it ran again"), warningOf("reset your stop signal"), node.lose("idle")]);
-  await election.close();
+  await until(() => calls.length >= 3);
+  await stop();
+  assert.deepEqual(calls, ["set-up", "stop", "set-up", "stop"]);
 });
 
 test("lead keeps the process alive while its work only waits for the signal", limit, () => {
@@ -102,43 +96,15 @@ test("a standby refuses work that could never run", limit, async () => {
   for (const work of [undefined, function* generate() {}]) await assert.rejects(client.lead("standby", {}, work), /work must be/);
 });
 
-for (const closed of ["client", "election"]) {
-  test(`onLoss is repeated unless the election is closed: ${closed}`, limit, async () => {
-    const own = new Client(node.endpoints, { ttl: 600000, timeout: PATIENCE }), calls = [];
-    let mayStart = false;
-    const election = own.election(`late/${closed}`, {
-      async onElected() {
-        calls.push("set-up");
-        await until(() => mayStart);
-        calls.push("start");
-      },
-      onLoss: () => calls.push("stop"),
-    });
-    await until(() => calls.length > 0);
-    const ending = closed === "client" ? own.close() : node.lose(`late/${closed}`);
-    await until(() => calls.includes("stop"));
-    if (closed === "election") await election.close();
-    mayStart = true;
-    await ending;
-    await until(() => calls.includes("start"));
-    await own.close();
-    assert.deepEqual(calls, ["set-up", "stop", "start", ...(closed === "client" ? ["stop"] : [])]);
-  });
-}
-
-test("onElected does not start if another listener blocks until its leadership is lost", limit, async () => {
+test("a leader's work does not start if other work blocks until its leadership is lost", limit, async () => {
   const starts = [];
-  const join = (name) => client.election(name, {
-    maxHold: 3000,
-    onElected() {
-      starts.push(elections[name].isLeader());
-      while (starts.length === 1 && Object.values(elections).some((each) => each.isLeader())) block(10);
-    },
-  });
-  const elections = { a: join("a"), b: join("b") };
+  const stops = ["a", "b"].map((name) => startLead(name, (lock) => {
+    starts.push(lock.isValid());
+    while (starts.length === 1 && lock.isValid()) block(10);
+  }, { maxHold: 3000 }));
   block(500); // both grants wait for the event loop
   await until(() => starts.length >= 2);
-  await Promise.all(Object.values(elections).map((each) => each.close()));
+  await Promise.all(stops.map((stop) => stop()));
   assert(!starts.includes(false));
 });
 

@@ -28,7 +28,8 @@ async function job(end) {
   const value = "v".repeat(1000), names = Array.from({ length: 250 }, (_, i) => `job/held/${i}`);
   await Promise.all(names.map((name) => client.acquire(name, { value })));
   await client.acquire("job/lease", { lease: 3600000, shared: true });
-  await new Promise((resolve) => client.election("job/leader", { onElected: resolve }));
+  const election = client.election("job/leader");
+  while (!election.isLeader()) await new Promise((resolve) => { setTimeout(resolve, 1); });
   await client.watch(names[0]).next();
   await client.withLock("job", () => {
     const waits = names.map((name) => client.acquire(name, { wait: Infinity, value }));

@@ -8,7 +8,7 @@ const { TestNode } = require("fencelock/testing");
 const NUMBERS = [
   "ttl", "lock_delay", "timeout", "wait", "permits", "take", "max_hold", "min_hold", "need", "ago", "max", "for", "lease",
 ];
-const FLAGS = ["shared", "fast", "cancelled", "listen", "slow", "newest_only", "background_release"];
+const FLAGS = ["shared", "fast", "cancelled", "listen", "newest_only", "background_release"];
 const TYPES = {
   AbortError: "Cancelled", FencelockError: "Error", TypeError: "InvalidArgument", RangeError: "InvalidArgument",
 };
@@ -24,7 +24,7 @@ function parse(field) {
 
 function memberFrom(text) {
   const [, mode, name] = /^(\w+):(.*)$/s.exec(text);
-  return { name, shared: mode === "shared", permits: Number(mode) || 0 };
+  return { name, shared: mode === "shared", permits: mode === "0" ? 0 : Number(mode) || undefined };
 }
 
 const withSlot = (item) => ({ ...item, slot: item.slot ?? -1, slots: item.slots?.join(" ") });
@@ -33,24 +33,6 @@ function say(id, word, fields = {}) {
   const format = ([key, value]) =>
     `${key.replace(/[A-Z]/g, "_$&").toLowerCase()}=${typeof value === "boolean" ? Number(value) : value ?? ""}`;
   console.log([id, word, ...Object.entries(fields).map(format)].join("\t"));
-}
-
-function slowListeners(id) {
-  let stop;
-  const work = new Promise((resolve) => { stop = resolve; }), tell = (name) => say(id, "listener", { name });
-  return {
-    async onElected(token) {
-      say(id, "elected", { token });
-      await work;
-      await new Promise((resolve) => { setTimeout(resolve, 300); });
-      tell("returned");
-    },
-    onDeposed: () => tell("deposed"),
-    onLoss() {
-      tell("loss");
-      stop();
-    },
-  };
 }
 
 function fieldsOf(error) {
@@ -127,12 +109,8 @@ const verbs = {
     if (how === "check") lock.check(3600000);
   }),
   finish: (finish, { how }) => finish(how),
-  elect(client, { name, listen, slow, ...options }, id) {
-    objects.set(id, client.election(name, {
-      ...options, onElected: (token) => say(id, "elected", { token }), onLoss: ({ cause }) => say(id, "deposed", { cause }),
-      onError: listen && ((error) => say(id, "failed", fieldsOf(error))), ...(slow && slowListeners(id)),
-    }));
-    return { awaits: true };
+  elect(client, { name, listen, ...options }, id) {
+    objects.set(id, client.election(name, { ...options, onError: listen && ((error) => say(id, "failed", fieldsOf(error))) }));
   },
   leads: (election, { need }) => ({ leads: election.isLeader(need), token: election.token }),
   resign: (election) => election.resign(),

@@ -1,6 +1,7 @@
 // The rules of the contract that take a form of their own in JavaScript.
 "use strict";
 const assert = require("node:assert/strict");
+const { AsyncLocalStorage } = require("node:async_hooks");
 const { execFile } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs/promises");
@@ -43,7 +44,7 @@ test("every option names a value of the wrong type", async () => {
     "wait shared permits fast maxHold minHold signal onWaiter": (options) => client.acquire("wrong", options),
     "value lease leaseId newestOnly": (options) => client.acquire(["wrong"], options),
     "name shared permits": (options) => client.acquire([{ name: "wrong", ...options }]),
-    "onElected onDeposed onLoss onError maxHold value": (options) => client.election("wrong", options),
+    "onError maxHold value": (options) => client.election("wrong", options),
     "waiters fast signal": (options) => client.describe("wrong", options),
     "fast signal": (options) => client.names("wrong", options).next(),
     "ago max signal": (options) => client.history("wrong", options),
@@ -193,21 +194,62 @@ test("a lease can be released during its extension", async () => {
   assert.deepEqual((await client.describe("extended")).holders, []);
 });
 
-test("an unknown option, or one without effect, warns once", async () => {
+test("an option without effect, or a lock delay under a second, warns once", async () => {
   const warnings = [];
   process.on("warning", ({ message }) => warnings.push(message));
-  for (let i = 0; i < 2; i++) await client.withLock("unknown", { timeout: 5, shared: true, permits: 2 }, () => nextTurn());
-  assert.equal(warnings.filter((message) => /"shared" has no effect/.test(message)).length, 1);
-  assert.equal(warnings.filter((message) => /unknown option "timeout".*wait/.test(message)).length, 1);
+  for (let i = 0; i < 2; i++) {
+    await client.withLock("no effect", { shared: true, permits: 2 }, () => nextTurn());
+    await new Client(node.endpoints, { lockDelay: 500 }).close();
+  }
+  for (const warning of [/"shared" has no effect/, /lockDelay is less than a second/])
+    assert.equal(warnings.filter((message) => warning.test(message)).length, 1);
 });
 
-test("a minimum hold that was probably meant as seconds warns once", async () => {
-  let warnings = 0;
-  process.on("warning", ({ message }) => { warnings += /minHold is less than a second/.test(message); });
-  for (const [minHold, expected] of [[0, 0], [1000, 0], [300, 1], [60, 1]]) {
-    await client.withLock(`unit/${minHold}`, { minHold }, () => nextTurn());
-    assert.equal(warnings, expected);
+test("every call refuses an unknown option, and lists the valid ones", async () => {
+  for (const call of [
+    (options) => client.withLock("unknown", options, assert.fail), (options) => client.lead("unknown", options, assert.fail),
+    (options) => client.acquire([{ name: "unknown", ...options }]), (options) => client.election("unknown", options),
+    (options) => client.describe("unknown", options), (options) => client.names("unknown", options).next(),
+    (options) => client.history("unknown", options), (options) => client.watch("unknown", options),
+    (options) => client.observe("unknown", options), (options) => new Client(options),
+  ]) await assert.rejects(async () => call({ min_hold: 300000 }), /no option "min_hold": remove it, or use one of \w+/);
+  assert.deepEqual((await client.describe("unknown")).holders, []);
+});
+
+test("a minimum hold that was probably meant as seconds is refused, and its remedy works", async () => {
+  for (const minHold of [0.5, 300, "300", 999]) {
+    await assert.rejects(client.withLock("unit", { minHold }, assert.fail), /milliseconds.*Math.max\(time, 1000\)/);
+    await client.withLock(`unit/${inspect(minHold)}`, { minHold: Math.max(minHold, 1000) }, () => {});
   }
+  await client.withLock("unit", { minHold: 0 }, () => {});
+});
+
+test("a name of a set refuses to be a semaphore without permits", () =>
+  assert.rejects(client.acquire([{ name: "no permits", permits: 0 }]), /permits must be at least 1: omit it/));
+
+test("a lease refuses progress(), and keeps its ID out of logs", async () => {
+  const lease = await client.acquire("secret", { lease: 600000 });
+  assert.throws(() => lease.progress(), /call extend\(\), or skip this call if lock.leaseId/);
+  for (const text of [JSON.stringify(lease), inspect({ ...lease }), inspect(lease), String(lease)])
+    assert(!text.includes(lease.leaseId), text);
+  await client.releaseLease("secret", lease.leaseId);
+  await client.withLock("secret", (lock) => lock.leaseId || lock.progress());
+});
+
+test("a listener runs in the async context of the call that set it", async () => {
+  const request = new AsyncLocalStorage(), seen = {};
+  const note = (name) => () => { seen[name] ??= request.getStore() ?? "none"; };
+  const own = request.run("creator", () => new Client(node.endpoints, { timeout: 60000, onState: note("state") }));
+  const lock = await request.run("holder", () => own.acquire("context", { onWaiter: note("waiter") }));
+  request.run("worker", () => lock.signal.addEventListener("abort", note("abort")));
+  const waiting = client.withLock("context", { wait: 60000 }, () => {});
+  while (!seen.waiter) await sleep(10);
+  await Promise.all([once(lock.signal, "abort"), client.forceRelease("context", lock.token, "a test"), waiting]);
+  const refused = request.run("creator", () => new Client(node.endpoints, { ca: "system", timeout: 100 }));
+  request.run("candidate", () => refused.election("context", { onError: note("error") }));
+  while (!seen.error) await sleep(10);
+  await Promise.all([own.close(), refused.close()]);
+  assert.deepEqual(seen, { state: "creator", waiter: "holder", abort: "worker", error: "candidate" });
 });
 
 test("errors can be constructed, copied and serialized", async () => {
@@ -251,51 +293,43 @@ test("closing waits only for a while for work that does not end", async () => {
   await assert.rejects(other.withLock("stubborn", { wait: Infinity }, () => other.close()), LockLost);
 });
 
-async function lead(name, timeout, listeners) {
+/** Returns a client that leads, and calls `stop` when its work must end. */
+async function lead(name, timeout, stop) {
   const other = new Client(node.endpoints, { ttl: 3600000, timeout });
-  await new Promise((onElected) => other.election(name, { ...listeners, onElected }));
+  await new Promise((began) => other.lead(name, ({ signal }) => {
+    began();
+    return once(signal, "abort").then(stop);
+  }));
   return other;
 }
 
-test("closing keeps a leadership until its listeners have ended", async () => {
-  for (const listener of ["onDeposed", "onLoss"]) {
-    let rival;
-    const other = await lead("stopping", 3600000, {
-      async [listener]() {
-        await lock.release();
-        rival = await client.acquire("stopping", { wait: 300 }).catch((error) => error);
-      },
-    });
-    const lock = await other.acquire("stopping/job");
-    await other.close();
-    assert(rival instanceof fencelock.LockTimeout);
-    assert.deepEqual((await client.describe("stopping")).holders, []);
-  }
+test("closing keeps a leadership until its work has ended", async () => {
+  let rival;
+  const other = await lead("stopping", 3600000, async () => {
+    await lock.release();
+    rival = await client.acquire("stopping", { wait: 300 }).catch((error) => error);
+  });
+  const lock = await other.acquire("stopping/job");
+  await other.close();
+  assert(rival instanceof fencelock.LockTimeout);
+  assert.deepEqual((await client.describe("stopping")).holders, []);
 });
 
-test("closing ends although a listener awaits it, or never ends", async () => {
-  const awaited = await lead("awaited", 3600000, { onDeposed: () => nextTurn().then(() => awaited.close()) });
-  const endless = await lead("endless", 500, { onDeposed: () => new Promise(() => {}) });
+test("closing ends although a leader's work awaits it, or outlasts the timeout", async () => {
+  const awaited = await lead("awaited", 2000, () => awaited.close());
+  const endless = await lead("endless", 2000, () => sleep(3000));
   await Promise.all([awaited.close(), endless.close()]);
-  assert.deepEqual((await client.describe("awaited")).holders, []);
+  await client.withLock(["awaited", "endless"], { wait: 60000 }, () => {});
 });
 
-test("closing does not wait for an onElected that awaits it", async () => {
+test("closing waits for a leader whose timer has begun the close", async () => {
   const other = new Client(node.endpoints, { ttl: 3600000, timeout: 3600000 });
-  await new Promise((resolve) => other.election("closer", {
-    onElected: () => other.close().then(resolve),
-  }));
-});
-
-test("closing waits for an onElected whose timer has begun the close", async () => {
-  const other = new Client(node.endpoints, { ttl: 3600000, timeout: 3600000 });
-  const found = await new Promise((resolve) => other.election("timed", {
-    async onElected() {
-      setTimeout(() => other.close());
-      await new Promise((wake) => { setTimeout(wake, 300); });
-      resolve(await client.describe("timed"));
-    },
-  }));
+  let found;
+  await other.lead("timed", async () => {
+    setTimeout(() => other.close());
+    await sleep(300);
+    found = await client.describe("timed");
+  });
   assert.equal(found.holders.length, 1);
   await other.close();
 });

@@ -101,9 +101,14 @@ test("released, refused, cancelled and lost locks leave nothing", () => assertNo
   await assert.rejects(client.withLock("lost", { wait: PATIENCE }, lose), LockLost);
 }));
 
+async function elected(candidate, name) {
+  const election = candidate.election(name);
+  while (!election.isLeader()) await sleep(1);
+  return election;
+}
+
 test("queries, watches and elections leave nothing", () => assertNothingGrows(async () => {
-  let election;
-  await new Promise((onElected) => { election = client.election("leader", { onElected }); });
+  const election = await elected(client, "leader");
   await client.describe("leader", { signal });
   await client.history("leader", { signal });
   for (const method of ["names", "watch", "observe"]) {
@@ -121,7 +126,7 @@ test("clients that are refused, or closed while in use, leave nothing", () => as
   assert.throws(() => new Client(node.endpoints, { ttl: 1 }), InvalidArgument);
   const other = connect();
   const lock = await other.acquire("closed", { wait: PATIENCE });
-  await new Promise((onElected) => { other.election("closed/leader", { onElected }); });
+  await elected(other, "closed/leader");
   other.election("closed");
   await other.watch("closed", { signal }).next();
   await Promise.all([assert.rejects(other.acquire("closed", { wait: HOUR, signal })), other.close()]);
@@ -135,9 +140,7 @@ test("`await using` ends a lock, an election and a client", async () => {
   try {
     await dispose(await other.acquire("disposed"));
     assert.deepEqual(await holders(), []);
-    let election;
-    await new Promise((onElected) => { election = other.election("disposed", { onElected }); });
-    await dispose(election);
+    await dispose(await elected(other, "disposed"));
     assert.deepEqual(await holders(), []);
     await dispose(other);
     assert.equal(other.state, "closed");

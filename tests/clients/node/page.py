@@ -17,14 +17,16 @@ const server = createServer(() => process.exit(0)).listen(0, "127.0.0.1").unref(
 await once(server, "listening");
 const url = `http://127.0.0.1:${server.address().port}`;
 process.exitCode = 1;
+const report = (isLeader) => isLeader && client.close().then(() => process.exit(0));
 const schedule = (token) => client.close().then(() => process.exit(token > 0 ? 0 : 1));
 const transfer = ({ members }) => { process.exitCode = members.length === 3 ? 0 : 1; };
+const invoiceIds = [1], pay = () => { process.exitCode = 0; };
 const show = (kind) => kind === "caught_up" && process.exit(0);
 """
 
 OPTIONS = """import { Client, newLeaseId } from "fencelock";
-process.on("warning", () => process.exit(1)); // an unknown option
-const client = new Client({ timeout: 60000 }), start = () => {}, stop = start;
+process.on("warning", () => process.exit(1)); // an option without effect
+const client = new Client({ timeout: 60000 }), start = () => {};
 %s
 await client.close();
 """ % "\n".join([

@@ -26,7 +26,7 @@ foreach server : ['mysql', 'current_mariadb']
 endforeach
 
 foreach file, classes : {
-    'recipes.py': ['Pg', 'Drizzle', 'Kysely', 'Prisma7', 'Prisma8', 'Typeorm', 'Sequelize', 'Knex', 'Postgres3', 'Postgres4',
+    'recipes.py': ['Pg', 'Drizzle', 'Kysely', 'Prisma7', 'Prisma8', 'Typeorm', 'Sequelize', 'Knex', 'Postgres4',
         'MikroOrm', 'Types'],
     'failing_over.py': ['Drivers'],
     'schedulers.py': ['NodeCron', 'Nest'],

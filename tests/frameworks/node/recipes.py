@@ -98,39 +98,31 @@ class MikroOrm(Recipe, unittest.TestCase):
     def test_an_invoice_that_was_loaded_before_the_lock_is_paid_once(self):
         self.assertEqual(self.pay_what_another_request_has_paid(self.alice), 1)
 
-    def test_control_without_clear_the_identity_map_pays_twice(self):
-        self.assertEqual(self.pay_what_another_request_has_paid(self.worker_with({"em.clear();": ""})), 2)
+    def test_control_a_claim_on_the_drivers_transaction_leaves_the_identity_map_and_pays_twice(self):
+        worker = self.worker_with({"claim(em, lock)": "claim(em.getTransactionContext(), lock)"})
+        self.assertEqual(self.pay_what_another_request_has_paid(worker), 2)
 
-    def test_the_entity_manager_is_refused_with_the_recipe(self):
-        for call in "claim(em, lock)", "lock && fenced(em, lock, () => {})":
-            answer = self.worker_with({"claim(em.getTransactionContext(), lock)": f"({call})"}).pay("page")
-            self.assertRegex(answer, r"FenceError.*claim\(em.getTransactionContext\(\), lock\).*em.clear\(\)")
-            self.assertIn(f"{REFERENCE}#mikroorm", answer)
+    def test_the_global_entity_manager_claims_in_its_current_transaction(self):
+        worker = self.worker_with({"claim(em, lock)": "claim(orm.em, lock)"})
+        self.assertEqual(self.pay_what_another_request_has_paid(worker), 1)
+
+    def test_a_claim_drops_no_unflushed_change(self):
+        change = "(await em.findOneOrFail(Invoice, id)).cents = 1;"
+        answer = self.worker_with({"await claim(": f"{change} await claim("}).pay("page")
+        self.assertRegex(answer, r"FenceError.*unflushed changes.*em.flush\(\)")
+        self.assertEqual(self.totals(), (0, 0))
+        flushed = self.worker_with({"await claim(": f"await claim(em, lock); {change} await em.flush(); await claim("})
+        self.assertEqual((flushed.pay("page"), self.totals()), ("ok", (1, 1)))
+
+    def test_fenced_and_a_claim_outside_the_transaction_are_refused_with_the_recipe(self):
+        for call in "claim(orm.em.fork(), lock)", "lock && fenced(em, lock, () => {})":
+            answer = self.worker_with({"claim(em, lock)": f"({call})"}).pay("page")
+            self.assertRegex(answer, r"claim\(em, lock\).* inside em.transactional")
         self.assertEqual(self.totals(), (0, 0))
 
 
 class Postgres4(Recipe, unittest.TestCase):
     recipe = recipe_for("postgres.js")
-
-
-class Postgres3(Recipe, unittest.TestCase):
-    """With the form of claim() that accepts it."""
-
-    recipe = replaced(Postgres4.recipe, {"claim(tx, lock)": 'claim((text) => tx.unsafe(text), lock, "postgresql")'})
-    # The old callback and its retry then run at once, and may get the same connection: the limit that the page states.
-    test_a_transaction_that_ends_while_the_lock_is_held_is_repeated = None
-    test_a_restart_of_the_database_pays_once = None  # it crashes the process, as the page says
-    test_a_database_that_is_read_only_until_its_promotion_pays_once = None  # that needs a restart
-
-    def test_a_pause_inside_the_transaction_pays_once(self):
-        super().test_a_pause_inside_the_transaction_pays_once()
-        self.assertRegex(self.alice.log(), "a debit failed.*without a token check")
-
-    def test_control_a_pause_inside_the_transaction_pays_twice(self):
-        """Even with the claim."""
-        self.remove_guards()
-        self.pause_inside_the_transaction("page")
-        self.assertEqual(self.totals()[0], 2)
 
 
 class Types(unittest.TestCase):

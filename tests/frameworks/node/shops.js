@@ -195,6 +195,5 @@ function postgresJs(postgres) {
 
 module.exports = {
   pg, drizzle, kysely, prisma7, prisma8, typeorm, sequelize, knex, mikroorm,
-  postgres3: () => postgresJs(require("postgres3")),
   postgres4: () => postgresJs(require("postgres").default ?? require("postgres")),
 };

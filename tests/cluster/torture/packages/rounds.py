@@ -121,7 +121,8 @@ class Round:
         elif kind != LEADERSHIP and self.chance.random() < 0.2:
             options["shared"] = 1
         if kind == LEASE:  # each of these has its own way to return a grant
-            options |= {"lease": lease} | self.chance.choice([{}, {"min_hold": 1}, {"has_application_id": True}])
+            shortest = 1000 if application.interpreter.package == "node" else 1
+            options |= {"lease": lease} | self.chance.choice([{}, {"min_hold": shortest}, {"has_application_id": True}])
         application.ask(self.names, kind, wait=wait, **options)
 
     def ask_as_victim(self):

@@ -103,13 +103,17 @@ class Preparing(Claiming):
 
 
 class AnyFramework(Claiming):
-    def test_only_a_claim_that_is_not_awaited_warns(self):
-        warning = "claim() was not awaited"
-        self.begin()
-        self.expect("1", "read", "SELECT 1")
-        self.assertNotIn(warning, self.player.log())
-        self.expect("ok", "claim_without_await", "a")
-        wait_for(lambda: self.player.ask("read", "SELECT 1") and warning in self.player.log(), "the warning")
+    def test_only_a_claim_that_is_not_awaited_fails_with_its_block(self):
+        for form in "", "/function":
+            with self.connected_to("payouts"):
+                self.player.open("pg/knex" + form, self.database)
+                self.expect("working", "block", "held", self.name + "/block")
+                self.expect("working", "transaction")
+                self.expect("ok", "claim", "held", "")
+                self.expect("fence NOT_CLAIMED", "claim_without_await", "held")
+                self.expect("ok", "return")
+                self.expect("fence NOT_CLAIMED", "return")
+                self.expect(r".*write `await claim\(...\)`.*", "last_refusal")
 
     def test_the_kits_of_the_releases_are_enough(self):
         self.player.ask("grant", "later", self.name, self.token + 1)
@@ -136,14 +140,12 @@ class Reconnecting:
         self.expect("fence DRIVER_RECONNECTS", "claim", "a", "")
         self.expect("false", "is_retryable")
 
-    def test_claims_with_a_function_warn_once(self):
+    def test_a_claim_with_a_function_is_refused(self):
         with self.connected_to("payouts"):
             self.player.open(self.driver + "/function", self.database)
             self.expect("working", "transaction")
-            for _ in range(2):
-                self.expect("ok", "claim", "a", "")
-            self.expect("ok", "return")
-        self.assertEqual(self.player.log().count("FencelockWarning: postgres.js 3"), 1)
+            self.expect("fence DRIVER_RECONNECTS", "claim", "a", "")
+            self.expect("thrown", "throw")
 
 
 def plan():

@@ -2,6 +2,8 @@
 // What only the drivers of Node.js invite.
 const assert = require("node:assert/strict");
 const { promisify } = require("node:util");
+const mysql = require("mysql2");
+const pg = require("pg");
 const { claim, fenced } = require("fencelock");
 
 async function wrongArgumentsAreNamed(database, lock) {
@@ -80,14 +82,25 @@ async function noStatementFollowsTheEndOfTheTransaction(database, lock) {
   });
 }
 
-async function workThatIgnoresItsConnectionWarns(pool, lock) {
+async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, lock) {
+  const { host, port, user, database: name } = database.options ?? (database.pool ?? database).config.connectionConfig;
+  const server = { host, port, user, database: name };
+  const pool = driver === "pg-pool" ? new pg.Pool(server) : mysql.createPool(server).promise();
+  const query = (connection) => connection.query("SELECT 1");
   const warnings = [], collect = ({ message }) => warnings.push(message);
   process.on("warning", collect);
-  await fenced(pool, lock, (connection) => connection.query("SELECT 1"));
+  for (const given of [pool, pool, pool.pool ?? pool]) // with a new connection, an idle one, and mysql2's callback pool
+    await assert.rejects(fenced(given, lock, (_tx) => query(pool)), { reason: "OTHER_CONNECTION", message: /tx.query/ });
+  await fenced(pool, lock, (tx) => Promise.all([query(tx), query(pool)]));
+  // An empty batch is correct, even while another request uses the pool.
+  let began, finish;
+  const otherRequest = new Promise((resolve) => { began = resolve; }).then(() => query(pool)).then(() => finish());
+  await fenced(pool, lock, (_tx) => new Promise((resolve) => { finish = resolve; began(); }));
+  await otherRequest;
   assert.deepEqual(warnings, []);
-  await fenced(pool, lock, () => {});
+  assert.equal((pool.pool ?? pool).listenerCount("acquire"), 0);
   process.off("warning", collect);
-  assert.match(warnings.join(), /did not use its connection/);
+  await pool.end();
 }
 
 async function aConnectionThatCannotRollBackIsClosed(database, lock) {
@@ -114,6 +127,6 @@ module.exports = async (driver, database, lock) => {
   await codeThatOutlivesTheWorkCannotWrite(database, lock);
   if (driver.startsWith("pg")) await noStatementFollowsTheEndOfTheTransaction(database, lock);
   if (driver === "pg") await aConnectionThatCannotRollBackIsClosed(database, lock);
-  if (driver.endsWith("pool")) await workThatIgnoresItsConnectionWarns(database, lock);
+  if (driver.endsWith("pool")) await workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, lock);
   return theIsolationLevelApplies(database, lock, driver.startsWith("pg"));
 };

@@ -70,12 +70,13 @@ const commands = {
     locks[key] = lock;
     return work();
   }),
+  is_valid: (_, key) => String(Number(locks[key].isValid())),
   check: (_, key) => locks[key].check(),
   grant: (_, key, name, token) => { locks[key] = { name, token: BigInt(token) }; },
   release: (_, key) => locks[key].release(),
   token: (_, key) => String(locks[key].token),
   await_loss(_, key) {
-    while (locks[key].isValid()) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+    while (locks[key].remaining > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
   },
   last_refusal: () => latestRefusal.message,
   last_loss: () => latestLoss.message,
@@ -87,7 +88,11 @@ const commands = {
     const held = keys.split(",").map((key) => locks[key]), options = { wait: waitOf(wait) };
     return form === "function" ? claim((sql) => framework.execute(own, sql), held, store, options) : claim(own, held, options);
   },
-  claim_without_await: ({ own }, key) => { claim(own, locks[key]); },
+  claim_without_await({ own }, key) {
+    const claiming = form === "function" ? claim((sql) => framework.execute(own, sql), locks[key], store) : claim(own, locks[key]);
+    // Observe the rejection as a handler of unhandledRejection would, without awaiting the claim.
+    return new Promise((resolve, reject) => { Promise.prototype.then.call(claiming, resolve, reject); });
+  },
   fenced: (_, keys, resource, wait) => fenced(
     database, keys.split(",").map((key) => locks[key]), { resource: resource || undefined, wait: waitOf(wait) }, work),
   sql(connection, text) {

@@ -9,6 +9,7 @@ DRIVERS = [
 ]
 EXAMPLES = [code for code in page.examples("node") if "account/7" in code]  # tests/frameworks/node runs all of them
 PLAIN = [("pg/connection", PG), ("mysql2/connection", MY), ("mysql2/connection/function", MY)]
+HAS_IS_VALID = True
 RETRYING = ["pg-pool", "mysql2-pool"]
 
 
@@ -22,4 +23,4 @@ WITH_TRANSACTION = claiming({
     "connection": ALL, "drizzle": ALL, "drizzle-postgres4": PG, "knex": ALL, "kysely": ALL, "postgres4": PG,
     "prisma7": ALL, "prisma8": PG, "sequelize": PG + MY, "typeorm": ALL})
 CLAIMING = WITH_TRANSACTION + claiming(
-    {"connection": MY, "knex": ALL, "postgres3": PG, "prisma7": ALL, "sequelize": PG + MY}, "/function")
+    {"connection": MY, "knex": ALL, "postgres4": PG, "prisma7": ALL, "sequelize": PG + MY}, "/function")

@@ -18,20 +18,8 @@ function ignoreExpected(error) {
   if (!(error instanceof Own || error instanceof FencelockError || error.name === "AbortError")) throw error;
 }
 
-class Candidate {
-  leads(token = this.election.token) {
-    return this.election.isLeader() && this.election.token === token;
-  }
-
-  async stopWork(waits) {
-    const { work } = this;
-    if (work) work.isStopped = true;
-    while (waits && work && !work.isDone) await sleep(20);
-  }
-}
-
 class Play {
-  candidates = new Map();
+  elections = new Map();
 
   constructor(prefix, { ttl, timeout, background_release: backgroundRelease, on_state: steps }) {
     this.prefix = prefix;
@@ -63,8 +51,8 @@ class Play {
     this.log("end", key);
   }
 
-  listener(what, of, steps, first, fields) {
-    return (argument) => this.span(what, { of, ...fields?.(argument) }, async (key) => {
+  listener(what, of, steps, first) {
+    return (argument) => this.span(what, { of }, async (key) => {
       await first?.(argument);
       await this.run(steps, [key]).catch((error) => {
         if (error instanceof Own) throw error;
@@ -85,9 +73,6 @@ class Play {
 
   busy({ ms }) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-    for (const { election } of this.candidates.values()) {
-      if (election?.token && !election.isLeader()) this.log("begin", `void${++lastNumber}`, { what: "void", token: election.token });
-    }
   }
 
   async work({ ms }, _inside, lock) {
@@ -103,21 +88,18 @@ class Play {
     this.isAborted = true;
   }
 
-  /** The manual says not to await a close in withLock, or after an await in onElected. */
+  /** The manual says not to await a close in withLock. */
   async close(_step, inside) {
-    const mayAwait = !inside.some((key) => /^(lock|on_elected)/.test(key));
+    const mayAwait = !inside.some((key) => key.startsWith("lock"));
     const closed = this.span("close", { inside: mayAwait ? inside.join() : "" }, () => this.client.close());
     if (mayAwait) await closed;
   }
 
   async resign(step, inside) {
-    const candidate = this.candidates.get(step.name);
-    if (!candidate?.election) return;
-    await this.span(step.do, { of: step.name, inside: inside.join() }, async () => {
-      candidate.hasGivenUp = true;
-      await candidate.stopWork(true);
-      await (step.do === "resign" ? candidate.election.resign() : candidate.election.close());
-    });
+    const election = this.elections.get(step.name);
+    if (!election) return;
+    await this.span(step.do, { of: step.name, inside: inside.join() }, () =>
+      (step.do === "resign" ? election.resign() : election.close()));
   }
 
   leave(step, inside) {
@@ -185,33 +167,11 @@ class Play {
     });
   }
 
-  elect(step) {
-    const { name, style, max_hold: maxHold } = step, candidate = new Candidate();
-    const listener = (role, ...more) => this.listener(role, name, step[role], ...more);
-    const start = (token) => {
-      const work = this.workAsLeader(step, candidate, candidate.work = {}, token);
-      return style === "thread" ? undefined : work;
-    };
-    this.candidates.set(name, candidate);
-    return this.span("elect", { of: name, style, max_hold: maxHold }, () => {
-      candidate.election = this.client.election(`${this.prefix}/${name}`, {
-        maxHold,
-        onElected: listener("on_elected", start, (token) => ({ token, is_valid: candidate.leads(token), is_on_loop: true })),
-        onDeposed: listener("on_deposed", () => style === "thread" && candidate.stopWork(true)),
-        onLoss: listener("on_loss", () => style === "inside" && candidate.stopWork(false)),
-        onError: listener("on_error"),
-      });
+  elect({ name, max_hold: maxHold, on_error: steps }) {
+    return this.span("elect", { of: name, max_hold: maxHold }, () => {
+      const onError = this.listener("on_error", name, steps);
+      this.elections.set(name, this.client.election(`${this.prefix}/${name}`, { maxHold, onError }));
     });
-  }
-
-  async workAsLeader(step, candidate, work, token) {
-    const until = seconds() + step.ms / 1000;
-    const isLost = () => (step.style === "poll" && !candidate.leads()) || (candidate.hasGivenUp && !candidate.leads(token));
-    await this.span("work", { of: step.name, token }, async () => {
-      while (!work.isStopped && !isLost() && !this.isAborted && seconds() < until) await sleep(step.poll);
-      await sleep(step.cleanup);
-    });
-    work.isDone = true;
   }
 }
 
