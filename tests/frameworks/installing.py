@@ -31,3 +31,16 @@ def installed(name, files, install):
             install(directory)
             (directory / "complete").touch()
     return directory
+
+
+def node_modules(source):
+    """The packages that package-lock.json in the directory `source` pins."""
+    pins = source / "package.json", source / "package-lock.json"
+
+    def install(directory):
+        for file in pins:
+            shutil.copy(file, directory)
+        output("npm", "ci", "--prefer-offline", "--fetch-retries=5", "--ignore-scripts", "--no-audit", "--no-fund",
+               cwd=directory, timeout=INSTALL_SECONDS)
+
+    return installed(source.name, pins, install) / "node_modules"

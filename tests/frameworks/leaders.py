@@ -8,6 +8,7 @@ import unittest
 
 from cluster.torture.packages.interpreters import BUILT, SEARCH_PATHS
 from fence.stores import texts
+from frameworks.installing import node_modules
 from frameworks.java import toolchain
 from frameworks.python.environment import LATEST, environment
 from frameworks.replicas import replaced
@@ -386,16 +387,52 @@ class Node(StandAlone, unittest.TestCase):
     without_check = {"lock.isValid() && !lock.signal.aborted": "true", "{ signal: lock.signal }": "{}"}
     long_pause, without_pause = {"sleep(1000": "sleep(600000"}, {"finally {": "finally {} {"}
 
+    def test_sigint_releases_the_lock(self):
+        self.start()
+        self.program.send_signal(signal.SIGINT)
+        self.assertIn(self.cause_of_end(), ("released", "session closed"))
+        self.assertEqual(self.program.returncode, 0)
+
     def command(self, code):
         code = replaced(code, {"lock.token": "lock.token, lock.signal"})
         (self.directory / "node_modules").symlink_to(SEARCH_PATHS["NODE_PATH"])
         return "node", self.write("main.mjs", NODE + code)
 
 
+class Pm2(Replicas, unittest.TestCase):
+    """PM2 stops a process with SIGINT."""
+
+    section = Node.section
+
+    def command(self, code):
+        self.pm2 = ["env", f"PM2_HOME={self.directory}/pm2", "PM2_DISABLE_VERSION_CHECK=true", "PM2_DISCRETE_MODE=true",
+                    node_modules(pathlib.Path(__file__).resolve().with_name("pm2")) / ".bin/pm2"]
+        return *self.pm2, "start", "--no-daemon", Node.command(self, code)[1]
+
+    def end_of_the_term_at_a_reload(self, changes):
+        token = self.start(changes)
+        run(*self.pm2, "reload", "main", env=self.bed.environment())
+        wait_for(lambda: self.holders() not in ([], [token]), "the next term")
+        holds = self.bed.json("history", NAME, "--timeout", "1m")["holds"]
+        return next(hold["cause"] for hold in holds if hold["token"] == token)
+
+    def test_a_reload_hands_the_lock_over(self):
+        self.assertIn(self.end_of_the_term_at_a_reload({}), ("released", "session closed"))
+
+    def test_control_without_sigint_leaves_the_lock_to_expire(self):
+        self.assertIn("expired", self.end_of_the_term_at_a_reload({'"SIGINT"': '"SIGUSR2"'}))
+
+
 class Go(StandAlone, unittest.TestCase):
     section, without_shutdown, exit_code = ("Go", "go"), {"SIGTERM": "SIGUSR2"}, 0
     without_check = {"return err\n": "\n", "<-ctx.Done()": "<-context.Background().Done()"}
     long_pause, without_pause = {"After(time.Second)": "After(time.Hour)"}, {"defer func() {": "defer func() { return"}
+
+    def test_sigint_releases_the_lock(self):
+        self.start()
+        self.program.send_signal(signal.SIGINT)
+        self.assertIn(self.cause_of_end(), ("released", "session closed"))
+        self.assertEqual(self.program.returncode, 0)
 
     def command(self, code):
         code = replaced(code, {"lock.Token()": "ctx, lock.Token()"})

@@ -9,13 +9,20 @@ test('frameworks_cron', python,
     suite: ['frameworks', 'long'], timeout: 900)
 
 foreach section, package : {'Python': python_installed, 'FastAPI': python_installed, 'Node': node_installed, 'Go': go_pure,
-    'Java': java_package, 'Spring': java_package, 'RedisPy': python_installed}
+    'Java': java_package, 'Spring': java_package, 'RedisPy': python_installed, 'Pm2': node_installed}
     test('leader_' + section.to_lower(), python,
         args: [files('leaders.py'), section],
         env: rig_environment,
         depends: [package, frameworks_programs],
         suite: ['frameworks', 'long'], timeout: 900)
 endforeach
+
+test('mappers_node_and_go', find_program('sh'),
+    args: ['-ec', 'bin=$("$0" python=3.12 boto3 pymongo); TEST_PYTHON=$bin/python exec "$@"',
+        files('../../scripts/conda-env'), python.full_path(), files('mappers/recipes.py')],
+    env: rig_environment + {'DYNALITE': dynalite.full_path(), 'PYTHONPATH': python_installed.full_path()},
+    depends: [python_installed, dynalite],
+    suite: ['frameworks', 'long'], timeout: 900)
 
 subdir('applications')
 subdir('go')

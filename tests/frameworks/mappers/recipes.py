@@ -1,0 +1,138 @@
+"""The recipes of stores.md for mappers in Node.js and Go, each beside a model without the fence's fields."""
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+from fence.stores import store_dynamodb, store_mongodb, texts
+from fence.stores.suite import invoices
+from frameworks.go.building import go
+from frameworks.installing import node_modules
+
+HERE = pathlib.Path(__file__).resolve().parent
+OLD, NEW = 2 ** 53 - 2, 2 ** 53 - 1
+NODE = """const [, address, id, token] = process.argv;
+%s
+const afterClaim = () => new Promise((resolve) => { console.log("claimed"); process.stdin.once("data", resolve); });
+%s
+pay(id, { token: Number(token) }).then(() => process.exit());
+"""
+GO_IMPORTS = """package main
+import ("context"; "fmt"
+    "github.com/aws/aws-sdk-go-v2/aws"; "github.com/aws/aws-sdk-go-v2/feature/dynamodb/attributevalue"
+    "github.com/aws/aws-sdk-go-v2/service/dynamodb"; "github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+    "go.mongodb.org/mongo-driver/v2/bson"; "go.mongodb.org/mongo-driver/v2/mongo"
+    "go.mongodb.org/mongo-driver/v2/mongo/options")
+"""
+go_programs = {}
+
+
+def go_program(declares_fields):
+    if declares_fields not in go_programs:
+        directory = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
+        code = "".join(texts.examples(heading, "go")[0] for heading in ("MongoDB's Go driver", "DynamoDB's Go SDK"))
+        code = re.sub(r"\t(invoice\.\w+ = )", r"afterClaim(); \1", code)
+        shutil.copytree(HERE, directory, dirs_exist_ok=True)
+        (directory / "recipe.go").write_text(GO_IMPORTS + (code if declares_fields else re.sub(r".*:\"fencelock_.*`", "", code)))
+        go(directory, "build", "-ldflags=-s", "-o", "program")
+        go_programs[declares_fields] = directory / "program"
+    return go_programs[declares_fields]
+
+
+class Cases:
+    def setUp(self):
+        self.id_ = next(invoices)
+        self.create()
+
+    def pay(self, token, after_claim=lambda: None, declares_fields=True):
+        """Returns whether the program succeeded."""
+        command = [*self.command(declares_fields), self.address(), self.id_, str(token)]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                              cwd=node_modules(HERE).parent) as program:
+            if program.stdout.readline():
+                after_claim()
+            program.communicate("\n", timeout=120)
+        return program.returncode == 0
+
+    def test_it_pays_keeps_the_token_exactly_and_refuses_an_older_one(self):
+        self.assertEqual((self.pay(NEW), self.stored()), (True, (True, NEW)))
+        self.assertEqual((self.pay(OLD), self.stored()), (False, (True, NEW)))
+
+    def test_an_overtaken_holder_pays_nothing(self):
+        self.assertEqual((self.pay(OLD, self.overtake), self.stored()), (False, (False, NEW)))
+
+    def test_control_a_model_without_the_fields_keeps_no_token(self):
+        self.pay(NEW, declares_fields=False)
+        self.assertIsNone(self.stored()[1])
+
+
+class MongoDB(Cases):
+    store, replication = "mongodb", []
+    setUpClass = classmethod(store_mongodb.MongoSuite.setUpClass.__func__)
+
+    def address(self):
+        return "mongodb://%s:%d/payouts" % self.db.client.address
+
+    def create(self):
+        self.db.invoices.insert_one({"_id": self.id_, "state": "open"})
+
+    def overtake(self):
+        self.db.invoices.update_one({"_id": self.id_}, {"$set": {"fencelock_token": NEW}})
+
+    def stored(self):
+        document = self.db.invoices.find_one(self.id_)
+        return document["state"] == "paid", document.get("fencelock_token")
+
+
+class DynamoDB(Cases):
+    store = "dynamodb"
+    setUpClass = classmethod(store_dynamodb.DynamoSuite.setUpClass.__func__)
+
+    def address(self):
+        return self.client.meta.endpoint_url
+
+    def create(self):
+        self.table.put_item(Item={"id": self.id_, "paid": False})
+
+    def overtake(self):
+        self.table.put_item(Item={"id": self.id_, "paid": False, "fencelock_token": NEW})
+
+    def stored(self):
+        item = self.table.get_item(Key={"id": self.id_}, ConsistentRead=True)["Item"]
+        return item["paid"], item.get("fencelock_token")
+
+
+class InNode:
+    def command(self, declares_fields):
+        (code,) = texts.examples(type(self).__name__, "js")
+        code = code.replace("  await Invoice.update", "  await afterClaim(); await Invoice.update")
+        return "node", "-e", NODE % (self.connect, code if declares_fields else re.sub(r", fencelock_\w+: Number", "", code))
+
+
+class InGo:
+    def command(self, declares_fields):
+        return go_program(declares_fields), self.store
+
+
+class Mongoose(InNode, MongoDB, unittest.TestCase):
+    connect = 'const mongoose = require("mongoose"); mongoose.connect(address);'
+
+
+class Dynamoose(InNode, DynamoDB, unittest.TestCase):
+    connect = """const dynamoose = require("dynamoose");
+        dynamoose.aws.ddb.set(new dynamoose.aws.ddb.DynamoDB({ endpoint: address, region: "us-east-1", defaultsMode: "legacy",
+          credentials: { accessKeyId: "test", secretAccessKey: "test" } }));"""
+
+
+class GoMongoDB(InGo, MongoDB, unittest.TestCase):
+    pass
+
+
+class GoDynamoDB(InGo, DynamoDB, unittest.TestCase):
+    pass
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
