@@ -1,7 +1,7 @@
 "use strict";
 // Puts the pools and connections of pg and mysql2 behind one interface. It recognizes them by their methods, so that
 // this package depends on neither driver.
-const { MYSQL, POSTGRESQL, FenceError } = require("./fence-stores");
+const { MYSQL, POSTGRESQL } = require("./fence-stores");
 /** @import { Store } from "./fence-stores" */
 
 /**

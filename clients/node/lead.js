@@ -59,6 +59,7 @@ async function runTerm(session, name, options, work) {
   const term = {};
   try {
     await runUnderLock(() => Lock.acquire(session, name, { ...options, wait: Infinity }), (/** @type {any} */ lock) => {
+      if (session.closing) return undefined; // Other work has closed the client since the grant.
       term.hasBegun = true;
       return runWork(lock, work, options.signal).catch((error) => { term.workError = error; });
     });

@@ -26,6 +26,14 @@ CHANGED |= {  # Java's elections have no listeners
     "aLeaderLearnsOfItsLossAtTheLimitOfThreads",
     # after a loss, isHeldByCurrentThread() throws, and callAndClose() starts no work
     "askingWhetherALostLockIsHeldWarnsOnce", "theBlockThatTheKotlinRecipeWaitsForAlwaysStarts"}
+CHANGED |= {  # Go's elections have no listeners
+    "TestOnDeposedRunsBesideAndAfterASlowOnElected", "TestAListenerCanCloseItsElection",
+    "TestQueriesWatchesAndElectionsLeaveNothing",
+}
+# The same for Node.js, as parts of titles. They use an election's listeners, or expect a warning that is now an error.
+NODE_CHANGES = ["onElected", "onLoss", "onDeposed", "its listeners have ended", "a listener awaits it",
+                "every option names a value", "an unknown option", "probably meant as seconds",
+                "elections leave nothing", "closed while in use", "ends a lock, an election", "a thread that has ended"]
 PYTHON_CHANGES = pathlib.Path(released.HERE, "changed_python_cases.txt")
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]
@@ -36,6 +44,18 @@ def java_filter(build):
     sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/java/*Test.java"))
     names = CHANGED & set(re.findall(r"void (\w+)", sources))
     return [pathlib.Path(__file__).resolve().with_name("JUnitExcept.java"), ",".join(names)] if names else []
+
+
+def go_build_script(release, copy):
+    """Returns a script that builds the release's Go tests, without their election listeners."""
+    shutil.copytree(pathlib.Path(released.ROOT, "tests/clients/go"), copy / "tests/clients/go")
+    (copy / "scripts").symlink_to(pathlib.Path(released.ROOT, "scripts"))
+    tests = "clients/go/internal/apitest"
+    for path in shutil.copytree(release / tests, copy / tests).iterdir():
+        text = re.sub(r"(?s)fencelock\.ElectionOptions\{\s*OnElected:(.*?\})\}\)",
+                      r"func(...any) (_ fencelock.ElectionOptions) { return }(\1))", path.read_text())
+        path.write_text(text.replace("OnDeposed:", ""))
+    return copy / "tests/clients/go/build"
 
 
 class Mixed(unittest.TestCase):
@@ -60,6 +80,9 @@ class Mixed(unittest.TestCase):
         sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
         changed = CHANGED | set(PYTHON_CHANGES.read_text().splitlines())
         python += [f"-k*.{case}" for case in set(re.findall(r"def (test_\w+)", sources)) - changed]
+        # A case also runs if the name of its parent matches.
+        kept = f"--test --test-name-pattern='^(?!<root>$|.*({'|'.join(NODE_CHANGES)}))'"
+        tests["client_node"]["cmd"] = [word.replace("--test", kept) for word in tests["client_node"]["cmd"]]
         tests["client_java"]["cmd"] += java_filter(build)  # the script adds the main class after its arguments
         # A released tree has no git history, from which its tests could read the releases before it.
         for commit in released.commits():
@@ -80,7 +103,7 @@ class Mixed(unittest.TestCase):
     def run_users_on_new_libraries(self, old):
         """C and Java programs are not compiled again."""
         go = self.scratch() / "go"
-        subprocess.run([old.parent / "tests/clients/go/build", BUILD / "clients/go/package", go], check=True)
+        subprocess.run([go_build_script(old.parent, self.scratch()), BUILD / "clients/go/package", go], check=True)
         paths = "tests/clients/python-installed", "tests/clients/node/node-installed", "clients/java/package"
         self.run_users(old, {"LD_LIBRARY_PATH": BUILD / "src/client"},
                        [(old / "tests/clients/go-installed", go), *((old / path, BUILD / path) for path in paths)])

@@ -35,7 +35,9 @@ def go_program(declares_fields):
         code = "".join(texts.examples(heading, "go")[0] for heading in ("MongoDB's Go driver", "DynamoDB's Go SDK"))
         code = re.sub(r"\t(invoice\.\w+ = )", r"afterClaim(); \1", code)
         shutil.copytree(HERE, directory, dirs_exist_ok=True)
-        (directory / "recipe.go").write_text(GO_IMPORTS + (code if declares_fields else re.sub(r".*:\"fencelock_.*`", "", code)))
+        if not declares_fields:
+            code = re.sub(r'.*:"fencelock_.*`', "", code)
+        (directory / "recipe.go").write_text(GO_IMPORTS + code)
         go(directory, "build", "-ldflags=-s", "-o", "program")
         go_programs[declares_fields] = directory / "program"
     return go_programs[declares_fields]
@@ -108,7 +110,9 @@ class InNode:
     def command(self, declares_fields):
         (code,) = texts.examples(type(self).__name__, "js")
         code = code.replace("  await Invoice.update", "  await afterClaim(); await Invoice.update")
-        return "node", "-e", NODE % (self.connect, code if declares_fields else re.sub(r", fencelock_\w+: Number", "", code))
+        if not declares_fields:
+            code = re.sub(r", fencelock_\w+: Number", "", code)
+        return "node", "-e", NODE % (self.connect, code)
 
 
 class InGo:
@@ -122,8 +126,8 @@ class Mongoose(InNode, MongoDB, unittest.TestCase):
 
 class Dynamoose(InNode, DynamoDB, unittest.TestCase):
     connect = """const dynamoose = require("dynamoose");
-        dynamoose.aws.ddb.set(new dynamoose.aws.ddb.DynamoDB({ endpoint: address, region: "us-east-1", defaultsMode: "legacy",
-          credentials: { accessKeyId: "test", secretAccessKey: "test" } }));"""
+        dynamoose.aws.ddb.set(new dynamoose.aws.ddb.DynamoDB({ endpoint: address, region: "us-east-1",
+          defaultsMode: "legacy", credentials: { accessKeyId: "test", secretAccessKey: "test" } }));"""
 
 
 class GoMongoDB(InGo, MongoDB, unittest.TestCase):

@@ -107,12 +107,12 @@ class MikroOrm(Recipe, unittest.TestCase):
         self.assertEqual(self.pay_what_another_request_has_paid(worker), 1)
 
     def test_a_claim_drops_no_unflushed_change(self):
-        change = "(await em.findOneOrFail(Invoice, id)).cents = 1;"
+        change = "if (lock) (await em.findOneOrFail(Invoice, id)).cents = 20;"  # the worker first loads without a lock
         answer = self.worker_with({"await claim(": f"{change} await claim("}).pay("page")
         self.assertRegex(answer, r"FenceError.*unflushed changes.*em.flush\(\)")
         self.assertEqual(self.totals(), (0, 0))
         flushed = self.worker_with({"await claim(": f"await claim(em, lock); {change} await em.flush(); await claim("})
-        self.assertEqual((flushed.pay("page"), self.totals()), ("ok", (1, 1)))
+        self.assertEqual((flushed.pay("page"), self.totals()), ("ok", (1, 2)))
 
     def test_fenced_and_a_claim_outside_the_transaction_are_refused_with_the_recipe(self):
         for call in "claim(orm.em.fork(), lock)", "lock && fenced(em, lock, () => {})":

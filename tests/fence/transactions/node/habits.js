@@ -90,12 +90,15 @@ async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, 
   const warnings = [], collect = ({ message }) => warnings.push(message);
   process.on("warning", collect);
   for (const given of [pool, pool, pool.pool ?? pool]) // with a new connection, an idle one, and mysql2's callback pool
-    await assert.rejects(fenced(given, lock, (_tx) => query(pool)), { reason: "OTHER_CONNECTION", message: /tx.query/ });
+    await assert.rejects(fenced(given, lock, () => query(pool)), { reason: "OTHER_CONNECTION", message: /tx.query/ });
   await fenced(pool, lock, (tx) => Promise.all([query(tx), query(pool)]));
   // An empty batch is correct, even while another request uses the pool.
   let began, finish;
   const otherRequest = new Promise((resolve) => { began = resolve; }).then(() => query(pool)).then(() => finish());
-  await fenced(pool, lock, (_tx) => new Promise((resolve) => { finish = resolve; began(); }));
+  await fenced(pool, lock, async (tx) => {
+    await new Promise((resolve) => { finish = resolve; began(); });
+    await Promise.all([].map(() => query(tx)));
+  });
   await otherRequest;
   assert.deepEqual(warnings, []);
   assert.equal((pool.pool ?? pool).listenerCount("acquire"), 0);
