@@ -86,23 +86,27 @@ static bool has_text_grown(const struct fl_reload *reload)
 static void load(struct fl_reload *reload)
 {
     struct fl_reload_look *look = &reload->look;
+    /* A retry of another part must not apply a configuration file that is still being edited. */
+    bool reads_options = look->is_due || (look->failed_parts & 1u << FL_SETTINGS_OPTIONS) != 0;
     unsigned failed_parts;
 
-    free_texts(reload->sources, look->texts);
-    look->texts = read_texts(reload->sources);
+    if (reads_options) {
+        free_texts(reload->sources, look->texts);
+        look->texts = read_texts(reload->sources);
+    }
     fl_settings_unref(look->attempt);
-    look->attempt = fl_settings_reload(reload->sources, reload->now);
+    look->attempt = fl_settings_reload(reads_options ? reload->sources : NULL, reload->now);
     if (stamp_of_all(reload) != look->seen)
         return; /* a file has changed meanwhile, or is newly named: wait again */
     failed_parts = fl_settings_failed_parts(look->attempt);
     /* A retry that fails in the same way is silent. */
-    look->has_news = look->is_due || failed_parts != look->failed_parts;
+    look->has_news = look->is_due || look->has_changed || failed_parts != look->failed_parts;
     if (look->has_news)
         fl_changes_log(reload->now, look->attempt);
     if (failed_parts != 0)
         look->load_ms = fl_monotonic_us() / 1000 + RETRY_MS;
     look->failed_parts = failed_parts;
-    look->is_due = false;
+    look->is_due = look->has_changed = false;
 }
 
 static void look_at_files(uv_work_t *work)
@@ -117,7 +121,8 @@ static void look_at_files(uv_work_t *work)
     if (stamp != look->seen) {
         look->seen = stamp;
         look->load_ms = now_ms + QUIET_MS;
-        look->is_due |= look->failed_parts != 0 || (look->texts != NULL && has_text_grown(reload));
+        look->has_changed = true;
+        look->is_due |= look->texts != NULL && has_text_grown(reload);
     }
     if ((look->is_due || look->failed_parts != 0) && now_ms >= look->load_ms)
         load(reload);

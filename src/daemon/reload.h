@@ -28,6 +28,7 @@ struct fl_reload {
     bool has_signal; /* since the last look began */
     struct fl_reload_look {
         bool is_due;
+        bool has_changed;            /* a file, since the last reload */
         struct fl_settings *attempt; /* a reference: the last that were read, even if invalid */
         unsigned failed_parts;       /* of the last reload */
         uint64_t seen;               /* the stamp of all files */

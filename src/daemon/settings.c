@@ -187,6 +187,46 @@ static void borrow_options(struct fl_settings *settings, struct fl_settings *now
     borrow_part(settings, now, FL_SETTINGS_OPTIONS, why);
 }
 
+static bool has_identity(const struct fl_credentials *credentials, struct fl_str identity)
+{
+    const struct fl_credential *at;
+    size_t cursor = 0;
+
+    while ((at = fl_credentials_next(credentials, &cursor)) != NULL)
+        if (fl_str_equal(at->identity, identity))
+            return true;
+    return false;
+}
+
+static bool adds_identity(const struct fl_credentials *next, const struct fl_credentials *now)
+{
+    const struct fl_credential *at;
+    size_t cursor = 0;
+
+    while (now != NULL && (at = fl_credentials_next(next, &cursor)) != NULL)
+        if (fl_credentials_find(now, at->digest) == NULL && !has_identity(now, at->identity))
+            return true;
+    return false;
+}
+
+/* Without rules, whoever is admitted may do everything. So while the first rules have an error,
+ * no new identity and no other CA may admit the clients that those rules should restrict. */
+static void wait_for_first_rules(struct fl_settings *settings, struct fl_settings *now)
+{
+    static const char why[] = "the new ones wait for the first rules";
+
+    if (settings->tls_clients != NULL) {
+        free_tls(settings);
+        settings->has_tls_files = false;
+        snprintf(settings->errors[FL_SETTINGS_TLS], WHY_BYTES, "%s", why);
+    }
+    if (adds_identity(settings->credentials, now->credentials)) {
+        fl_credentials_free(settings->credentials);
+        borrow_part(settings, now, FL_SETTINGS_CREDENTIALS, why);
+        settings->credentials = now->credentials;
+    }
+}
+
 struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
                                        struct fl_settings *now)
 {
@@ -194,7 +234,9 @@ struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
     const struct fl_options *o = &settings->options;
     char why[WHY_BYTES];
 
-    if (fl_options_read(&settings->options, sources, why) < 0)
+    if (sources == NULL)
+        borrow_options(settings, now, "");
+    else if (fl_options_read(&settings->options, sources, why) < 0)
         borrow_options(settings, now, why);
     settings->access_stamp = fl_settings_stamp_access(o);
     if (load_tls(settings, why) < 0)
@@ -209,6 +251,8 @@ struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
     if (load_file(settings, o->rules, parse_rules, why) < 0) {
         borrow_part(settings, now, FL_SETTINGS_RULES, why);
         settings->rules = now->rules;
+        if (now->rules == NULL)
+            wait_for_first_rules(settings, now);
     }
     return settings;
 }

@@ -43,8 +43,8 @@ struct fl_settings {
  * up to the error: unref it in both cases. Any thread; may block on a disk. */
 int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
                      char *why);
-/* Returns new settings, in which each part that fails is the one of `now`. Any thread; may block.
- */
+/* Returns new settings, in which each part that fails is the one of `now`. So are the options if
+ * `sources` is NULL. Any thread; may block. */
 struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
                                        struct fl_settings *now);
 /* A bit for each part that has an error. */

@@ -93,6 +93,33 @@ class SeparateFiles(Case):
         self.write("credentials", *credentials(*NAMES))
         self.node.await_log("using the access rules with serial 1")
 
+    def test_a_new_identity_waits_for_the_first_rules(self):
+        self.write("credentials", *credentials("ops", "former"))
+        self.start(self.conf[0])
+        self.write("rules", "serial 1", "ops all *", "team raed a/")
+        self.write("more", *credentials("ops", "former", "team"))
+        self.write("conf", f"credentials = {self.dir}/more", self.conf[1])
+        self.node.send_signal(signal.SIGHUP)
+        self.node.await_log("wait for the first rules")
+        self.assertFalse(self.may_read("team", "other"))
+        self.write("more", *credentials("ops"))
+        wait_for(lambda: not self.may_read("former"), "a removal to count meanwhile")
+        self.write("more", *credentials("ops", "team"))
+        self.write("rules", "serial 1", "ops all *", "team read a/")
+        self.node.await_log("using the access rules with serial 1")
+        wait_for(lambda: self.may_read("team"), "the new identity to work")
+        self.assertFalse(self.may_read("team", "other"))
+
+    def test_a_retry_does_not_read_an_edited_configuration(self):
+        self.start(*self.conf, "lease_max = 1h")
+        self.write("rules", "mistake")
+        self.node.await_log("keeping the old rules")
+        self.write("conf", *self.conf, "lease_max = 3h")
+        wait_for(lambda: self.node.log().count("keeping the old rules") > 1, "a retry after the edit")
+        self.assertNotIn("lease-max changed", self.node.log())
+        self.node.send_signal(signal.SIGHUP)
+        self.node.await_log("lease-max changed")
+
 
 class ForgottenSerial(Case):
     def test_a_deleted_rule_ends_and_the_check_fails_until_the_serial_is_raised(self):
