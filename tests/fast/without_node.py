@@ -1,5 +1,6 @@
 """Fast locks with only FENCELOCK_REDIS, as docs/operations/growing.md describes them."""
 import os
+import pathlib
 import signal
 import tempfile
 import unittest
@@ -41,6 +42,15 @@ class WithoutNode(unittest.TestCase):
         self.assertEqual(self.run_recipe(self.redis.address).returncode, 0)
         holder.process.send_signal(signal.SIGCONT)
         holder.hear(NAME, "lost")
+
+    def test_release_frees_the_lock_and_keeps_a_file_with_added_text(self):
+        environment = os.environ | {"FENCELOCK_REDIS": self.redis.address}
+        file = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "ledger")
+        tool("acquire", NAME, "--tier", "fast", "--ttl", "10m", "--hold-session", file, env=environment, code=0)
+        file.write_text(file.read_text() + "1,pay,100\n")
+        self.assertIn("is not deleted", tool("release", file, env=environment, code=0).stderr)
+        self.assertIn("1,pay,100\n", file.read_text())
+        self.assertEqual(self.run_recipe(self.redis.address).returncode, 0)
 
     def test_sets_leases_and_describe_need_a_node(self):
         environment = os.environ | {"FENCELOCK_REDIS": self.redis.address}

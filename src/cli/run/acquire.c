@@ -51,6 +51,7 @@ struct keeper {
     struct fl_error_info error;
     unsigned release_requests; /* that were tried */
     bool is_released;          /* by fencelock release */
+    bool is_asked_to_end;      /* by fencelock release, which keeps the file of a fast lock */
     char lost[128];            /* why the lock was lost; empty: it is held */
 };
 
@@ -170,6 +171,10 @@ static void serve_release_request(struct keeper *k)
         record.release_requests == k->release_requests)
         return;
     k->release_requests = record.release_requests;
+    if (record.token == 0) { /* release_fast_lock() follows */
+        k->is_asked_to_end = true;
+        return;
+    }
     k->is_released =
         fl_release_by_token(k->client, record.session, k->name, record.token, NULL) == 0;
     if (k->is_released)
@@ -178,7 +183,8 @@ static void serve_release_request(struct keeper *k)
 
 static bool should_hold(const struct keeper *k)
 {
-    return !k->is_released && k->lost[0] == '\0' && !keeper_is_deleted(k->path, k->file);
+    return !k->is_released && !k->is_asked_to_end && k->lost[0] == '\0' &&
+           !keeper_is_deleted(k->path, k->file);
 }
 
 /* Holds the lock until it is released or lost, the file is removed, or the given process ends. */
@@ -312,17 +318,23 @@ static int print_report(const struct keeper *k, const struct report *report, con
 /* Checks that the open and locked file may be overwritten. Returns the exit code. */
 static int take_file(struct keeper *k, bool is_new)
 {
+    int exit_code;
+
     if (keeper_is_foreign(k->file))
         return cli_error("the file %s is damaged, or has text that \"fencelock acquire\" did not "
                          "write. --hold-session overwrites and deletes its file, so give it the "
                          "path of a new file, not the file that the lock protects",
                          k->path);
+    exit_code =
+        cli_check_earlier_lease(k->common, &k->request, k->path, k->file, &k->has_held_lease);
+    if (exit_code != 0)
+        return exit_code;
     /* A new file has the right mode, unless its file system has neither modes nor owners. */
     if (!is_new && !cli_make_private(k->file))
         return cli_error("other users could read %s and release the lock, and only the file's "
                          "owner can change its mode: give --hold-session the path of a new file",
                          k->path);
-    return cli_check_earlier_lease(k->common, &k->request, k->path, k->file, &k->has_held_lease);
+    return 0;
 }
 
 /* Returns the exit code. */

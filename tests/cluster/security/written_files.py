@@ -106,6 +106,14 @@ class ForeignFiles(Case):
                     self.assertEqual((path.read_bytes(), stat.S_IMODE(path.stat().st_mode)), (content, 0o666))
                     path.unlink()
 
+    def test_release_frees_the_lock_and_keeps_a_file_with_added_text(self):
+        for name, how in ("added/1", ""), ("added/2", "--lease 1m"), ("added/3", "--also added/4"):
+            with self.subTest(how):
+                directory = self.directory_after(
+                    f"fencelock acquire {name} {how} --hold-session ledger; echo 1,pay,100 >> ledger\n"
+                    f"fencelock release ledger; fencelock run {name} -- true")
+                self.assertIn("1,pay,100\n", pathlib.Path(directory, "ledger").read_text())
+
     def test_empty_files_and_those_of_an_earlier_run_are_reused(self):
         for script in ("f=$(mktemp -p .); fencelock acquire empty --hold-session $f; fencelock release $f",
                        "fencelock acquire again --hold-session a; cp a b; fencelock release a\n"
