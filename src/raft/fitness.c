@@ -28,7 +28,9 @@ enum fl_fitness fl_fitness_of(const struct fl_voter_health *voter)
         return FL_UNFIT_LAGS;
     if (voter->is_disk_full)
         return FL_UNFIT_DISK_FULL;
-    return voter->lacks_memory ? FL_UNFIT_MEMORY : FL_FIT;
+    if (voter->lacks_memory)
+        return FL_UNFIT_MEMORY;
+    return voter->is_unconfirmed ? FL_UNFIT_UNCONFIRMED : FL_FIT;
 }
 
 static bool refuses_locks(const struct fl_voter_health *voter)

@@ -12,6 +12,7 @@ enum fl_fitness {
     FL_FIT,
     /* A voter with one of these faults can take over and keep sessions alive, but would refuse new
      * locks. */
+    FL_UNFIT_UNCONFIRMED,
     FL_UNFIT_MEMORY,
     FL_UNFIT_DISK_FULL,
     /* A voter with one of these faults can take over only if it recovers during the transfer. */
@@ -23,7 +24,7 @@ enum fl_fitness {
 /* What the leader knows about the health of a voter. */
 struct fl_voter_health {
     uint64_t id;
-    bool lacks_memory, is_disk_full, lags, disk_hangs, is_silent;
+    bool is_unconfirmed, lacks_memory, is_disk_full, lags, disk_hangs, is_silent;
     uint64_t delay_ms;    /* How long the voter takes to acknowledge an entry or a heartbeat. */
     uint64_t match_index; /* The index of the last entry that the voter has acknowledged. */
 };

@@ -116,6 +116,7 @@ static struct fl_voter_health health_of(const struct fl_membership *ms, uint64_t
 
     return (struct fl_voter_health){
         .id = server,
+        .is_unconfirmed = news.is_unconfirmed,
         .lacks_memory = news.lacks_memory,
         .is_disk_full = news.is_full,
         .lags = fl_lag_is_excessive(ms->lag, server, fl_membership_stored_by(ms, server)),

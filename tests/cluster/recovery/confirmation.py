@@ -218,6 +218,18 @@ class Restarts(Operator):
         eu.start(1)
         self.await_ready(us, first)
 
+    def test_a_leader_hands_over_to_a_confirmed_voter(self):
+        eu, us = self.start_two(nodes=3)
+        eu.kill(1)
+        waiting = min(i for i in us.nodes if i != us.leader())
+        us.terminate(waiting), us.start(waiting)
+        wait_for(lambda: f"node {waiting} would grant nothing" in us.tool("status", check=False).stdout, "the wait")
+        for _ in range(4):
+            us.tool("transfer-leader")
+            self.assertNotEqual(us.leader(), waiting)
+        us.terminate(us.leader())
+        token(us, "us/job")
+
     def test_a_restarted_survivor_stays_reachable_for_the_replacement_of_its_coordinator(self):
         eu, us = self.start_two(nodes=3)
         last = token(eu, "job")
