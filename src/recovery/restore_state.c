@@ -124,12 +124,21 @@ int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore
 {
     struct fl_old_locks known = {.longest_ms = fl_machine_longest_ttl_ms(source->machine),
                                  .session_ms = fl_machine_longest_session_ms(source->machine)};
+    int r;
 
     if (must_outwait_holders(restore, source))
         known.lease_max_ms = old_lease_max_ms(restore, source);
     else if (!restore->old_ttl.is_given)
         return 0;
-    return fl_old_ttl_wait_ms(restore->old_ttl, known, text, WHY_BYTES);
+    r = fl_old_ttl_wait_ms(restore->old_ttl, known, text, WHY_BYTES);
+    if (r < 0 && fl_restore_is_copy(restore, source) && had_address(source, restore->address)) {
+        char refusal[WHY_BYTES];
+
+        memcpy(refusal, text, sizeof refusal);
+        snprintf(text, WHY_BYTES, "a test copy needs an unused address. Otherwise, %.440s",
+                 refusal);
+    }
+    return r;
 }
 
 uint64_t fl_restore_term(uint64_t term)
