@@ -120,6 +120,14 @@ class FencelockLocks:
             self.bed.tool("force-release", LOCK, "--token", block["token"], "--reason", "five minutes have passed")
 
 
+class LongLeases(FencelockLocks):
+    def await_free(self):
+        """A lease of ten minutes is cut short too."""
+        for holder in self.bed.json("describe", LOCK)["holders"]:
+            self.bed.tool("force-release", LOCK, "--token", holder["token"], "--reason", "ten minutes have passed")
+        super().await_free()
+
+
 class Deployment(contextlib.ExitStack):
     def start(self, command, variables, fires=FIRES, locks=FencelockLocks):
         self.fires = fires
@@ -207,6 +215,7 @@ class Deployment(contextlib.ExitStack):
 
 class Cases:
     variables = {}
+    control_locks = FencelockLocks
     control_reports = {fates.the_clocks_differ: 1, fates.a_replica_is_late: 2, fates.the_winner_throws: 0,
                        fates.the_winner_pauses: 0, fates.the_lock_service_is_down: 0, fates.the_database_is_down: 0,
                        fates.the_winner_is_terminated: 0}
@@ -222,7 +231,7 @@ class Cases:
 
     def test_control_a_minimum_hold_loses_or_repeats_the_report(self):
         with Deployment() as job:
-            job.start(self.control_command(), self.variables, fires=1)
+            job.start(self.control_command(), self.variables, fires=1, locks=self.control_locks)
             for fate in sorted(self.control_reports, key=fates.ALL.index):
                 reports, _ = job.play(fate)
                 self.assertEqual(reports, self.control_reports[fate], fate.__name__)

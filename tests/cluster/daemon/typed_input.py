@@ -249,6 +249,7 @@ class Options(Programs):
         for option in "join = yes", "peer_questions = 5":
             said = self.check(f"{NODE}{option}\n", code=64).stderr
             self.assertIn(f'"{option.split()[0]}" in line 4 of conf is not a known option', said)
+        self.assertIn("FENCELOCK_PEER_QUESTIONS", self.check(NODE, code=64, PEER_QUESTIONS="5").stderr)
 
     def test_a_node_joins_with_the_address_of_one_member(self):
         first, second = (f"127.0.0.1:{port}" for port in free_ports(2))

@@ -19,6 +19,7 @@ class Scheduled(replicas.Cases, unittest.TestCase):
 
 class ShedLock(replicas.Cases, unittest.TestCase):
     control_reports = replicas.Cases.control_reports | {fates.the_work_is_slow: 0}  # it works inside the transaction
+    control_locks = replicas.LongLeases
 
     def command(self):
         return spring("boot4", "ShedLockJob", "Locks")
