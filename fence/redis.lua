@@ -26,10 +26,14 @@ local function parse(text)
     return tonumber(digits)
 end
 
--- A fence key has the highest token that was claimed. Once the name has had permits, a space and the
--- highest token of a permit follow. Returns both as text, with '0' for none.
+-- A fence key has the highest token that was claimed. Once the name has had permits, this separator and
+-- the highest token of a permit follow. Earlier versions of this kit read the key as one number, and a
+-- fraction with so many zeros does not change its value.
+local BEFORE_PERMIT = '.00000000000000000000'
+
+-- Returns both tokens of a fence key as text, with '0' for none.
 local function tokens_of(key)
-    local claimed, permit = string.match(redis.call('GET', key) or '0', '^(%S+) ?(%S*)$')
+    local claimed, permit = string.match(redis.call('GET', key) or '0', '^([^.]+)%.?0*(.*)$')
     return claimed, permit ~= '' and permit or '0'
 end
 
@@ -108,7 +112,7 @@ local function for_slot(action)
         end
         local reply = action({unpack(keys, 2)}, args)
         if action == claim and not reply.err and tonumber(permit) < token then
-            redis.call('SET', keys[1], string.format('%s %.0f', seen, token))
+            redis.call('SET', keys[1], string.format('%s%s%.0f', seen, BEFORE_PERMIT, token))
         end
         return reply
     end

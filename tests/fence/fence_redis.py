@@ -1,10 +1,12 @@
 """fence/redis.lua on a real server: F1, F2 and the zombie writer of C84."""
+import itertools
 import os
 import shutil
 import subprocess
 import sys
 import unittest
 
+from fence.stores import texts
 from rig import FENCES, Redis, at_once
 
 FENCE, DATA = "fence:{inv}", "paid:{inv}"
@@ -54,6 +56,19 @@ class FenceTest(unittest.TestCase):
         for refused in self.pay(4), self.claim(4), self.claim(5):
             self.assertIn("is stale: 6 has been seen", refused)
         self.assertEqual([self.claim(7), self.pay(7)], ["OK", "1"])
+
+    def test_each_released_kit_reads_the_key_of_a_name_with_permits(self):
+        self.addCleanup(self.redis, "FUNCTION", "LOAD", "REPLACE", texts.kit("redis.lua"))
+        for kit, claimed in itertools.product(set(texts.released_kits("redis.lua")), (0, 1, 2 ** 53 - 2)):
+            self.redis("FLUSHALL")
+            self.redis("FUNCTION", "LOAD", "REPLACE", texts.kit("redis.lua"))
+            if claimed:
+                self.claim(claimed)
+            self.assertEqual(self.redis("FCALL", "fencelock_claim_slot", 2, FENCE, "slot", 2 ** 53 - 1), "OK")
+            self.redis("FUNCTION", "LOAD", "REPLACE", kit)
+            if claimed:
+                self.assertEqual(self.pay(claimed), "1")
+            self.assertEqual(self.claim(2 ** 53), "OK")
 
     def test_a_claim_rejects_a_stale_writer_before_the_new_holder_writes(self):
         self.assertEqual(self.claim(7), "OK")

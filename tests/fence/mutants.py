@@ -42,8 +42,7 @@ MUTANTS = [
     ("mysql.sql", "VARBINARY(512)", "VARCHAR(512)", "resources that look alike are one"),
     ("mysql.sql", " LOCK IN SHARE MODE;", ";", "a claim does not wait for readers"),
     ("mysql.sql", "SQL SECURITY DEFINER", "SQL SECURITY INVOKER", "an application needs rights on the table"),
-    ("mysql.sql", "CALL fencelock_share(the_resource, new_token, the_key);", "CALL fencelock_claim(the_key, new_token);",
-     "a permit ignores an exclusive claim"),
+    ("mysql.sql", "CALL fencelock_check_shared(the_resource, new_token);", "DO 0;", "a permit ignores an exclusive claim"),
     ("redis.lua", "for_slot(claim))", "function(keys, args) return claim({keys[2]}, args) end)",
      "a permit ignores an exclusive claim"),
     ("redis.lua", "tonumber(seen) > token", "false", "nothing is stale"),
@@ -113,15 +112,17 @@ STORE_MUTANTS = {
         ("PERFORM fencelock.await_readers(claim.resource);", "", "a first claim overtakes a reader"),
         ("is_first := FOUND;", "is_first := true;", "a reader misses the first claim"),
     ],
-    ("mysql.sql", "snapshots"): [
-        ("CALL fencelock_check_snapshot(the_resource, latest);\n    CALL fencelock_check_snapshot(the_alias",
-         "CALL fencelock_check_snapshot(the_alias", "a shared check accepts an old snapshot"),
-        ("IF NOT visible <=> own_token THEN", "IF FALSE THEN", "a check accepts an old snapshot"),
-        ("AND token > own_token", "AND FALSE", "a permit does not fence out an exclusive holder"),
+    ("mysql.sql", "snapshots.MariaDB"): [
+        ("ELSEIF seen IS NOT NULL THEN", "ELSEIF FALSE THEN", "a shared check accepts an old snapshot"),
+        ("innodb_snapshot_isolation = ON", "innodb_snapshot_isolation = OFF", "a claim accepts an old snapshot"),
+        ("token > own_token OR", "FALSE OR", "a permit does not fence out an exclusive holder"),
+    ],
+    ("mysql.sql", "snapshots.OlderMariaDB"): [
+        ("IF NOT latest <=> visible THEN", "IF FALSE THEN", "a join accepts an old snapshot"),
+        ("ROLLBACK TO SAVEPOINT fencelock_before_snapshot", "DO 0", "a join takes the snapshot"),
     ],
     ("mysql.sql", "store_mysql.Kit"): [
         ("GET_LOCK('fencelock_load', 60)", "0", "concurrent loads collide"),
-        ("IF NOT latest <=> visible THEN", "IF FALSE THEN", "a claim accepts an old snapshot"),
         ("CALL fencelock_claim_row(the_alias, new_token);", "DO 0;", "each character set has its own fence"),
     ],
     ("sqlite.sql", "store_sqlite"): [

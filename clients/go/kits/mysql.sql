@@ -18,9 +18,10 @@
 -- nothing. Both also change the row: Galera and Group Replication do not share locks between
 -- servers, but of two transactions that change one row they commit only one.
 --
--- At REPEATABLE READ, a transaction sees the database as of its first plain SELECT, claim or check.
--- If that snapshot lacks what the previous holder committed, a claim or check raises SQLSTATE 40001,
--- error 32007: ROLLBACK, and repeat the transaction.
+-- At REPEATABLE READ, a transaction sees the database as of its first plain SELECT. If that snapshot
+-- lacks what the previous holder committed, a claim or check raises SQLSTATE 40001, error 32007:
+-- ROLLBACK, and repeat the transaction. That needs a MariaDB with innodb_snapshot_isolation, which
+-- may be off. On other servers, claim or check before any SELECT, or use fencelock_join().
 --
 -- An equal token is accepted: one holder may write twice. A lower one raises SQLSTATE 45000, error
 -- 32001, and changes nothing: ROLLBACK, and acquire the lock again.
@@ -222,41 +223,47 @@ BEGIN
     END IF;
 END //
 
--- Fails if the transaction's snapshot lacks the last transaction of a holder. Each of those changes
--- `checks`, and only a locking read is current: `latest` comes from one, and is NULL without a row.
--- The plain read takes the snapshot if there is none yet, so lock all rows before calling this.
+-- A claim must not take the transaction's snapshot: after a later SELECT ... FOR UPDATE, a plain read
+-- would miss the commit for which it waited. So claims use only locking reads.
+--
+-- This one fails with 1020 if there is a snapshot, and the locked row `the_key` has changed since.
+-- A server that lacks the variable cannot even parse it, and sets only `is_supported`.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_check_snapshot */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_snapshot(
-    the_key VARBINARY(512), latest BIGINT UNSIGNED) SQL SECURITY DEFINER
-BEGIN
-    DECLARE visible BIGINT UNSIGNED;
-    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
-    DECLARE EXIT HANDLER FOR 1305 BEGIN END;
+/*!80000 CREATE PROCEDURE fencelock_check_snapshot(the_key VARBINARY(512), OUT is_supported BOOLEAN)
+    SQL SECURITY DEFINER SET is_supported = FALSE */
+/*M! SET @fencelock_body = IF(
+    EXISTS (SELECT 1 FROM information_schema.global_variables WHERE variable_name = 'innodb_snapshot_isolation'),
+    'BEGIN
+        IF the_key IS NOT NULL THEN
+            SET STATEMENT innodb_snapshot_isolation = ON FOR
+                SELECT COUNT(*) INTO is_supported FROM fencelock_fence WHERE resource = the_key LOCK IN SHARE MODE;
+        END IF;
+        SET is_supported = TRUE;
+    END',
+    'SET is_supported = FALSE') */ //
+/*!80000 DO 0 */ /*M! EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE PROCEDURE fencelock_check_snapshot(
+    the_key VARBINARY(512), OUT is_supported BOOLEAN) SQL SECURITY DEFINER ', @fencelock_body) */ //
 
-    IF latest IS NOT NULL THEN
-        SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_key;
-    END IF;
-    IF NOT latest <=> visible THEN
-        SAVEPOINT fencelock_probe; -- autocommit keeps no savepoint, and no snapshot either
-        RELEASE SAVEPOINT fencelock_probe;
-        CALL fencelock_refuse_snapshot();
-    END IF;
-END //
-
--- Fails if a slot of the resource has a higher token. Sees only the permits in the snapshot, because
--- a locking read would block the first claims of other resources.
+-- Fails if a slot of the resource has a higher token. A locking scan also locks the gap up to the next
+-- row, where other resources insert theirs. So a row of our own ends the scan, and is then deleted.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_refuse_after_permit */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_refuse_after_permit(
     the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
+    DECLARE after_slots VARBINARY(514) DEFAULT CONCAT(the_key, X'1F3A');
     DECLARE seen BIGINT;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+    DECLARE EXIT HANDLER FOR 1020 CALL fencelock_refuse_snapshot();
 
-    -- At SERIALIZABLE, a scan locks the row at which it stops. Backwards, that is the resource's own.
-    SELECT token INTO seen FROM fencelock_fence FORCE INDEX (PRIMARY)
-        WHERE resource >= CONCAT(the_key, X'1F30') AND resource < CONCAT(the_key, X'1F3A') AND token > own_token
-        ORDER BY resource DESC LIMIT 1;
-    IF seen IS NOT NULL THEN
+    IF LENGTH(after_slots) <= 512 THEN
+        INSERT INTO fencelock_fence (resource, token) VALUES (after_slots, 1) ON DUPLICATE KEY UPDATE token = token;
+        SELECT token INTO seen FROM fencelock_fence FORCE INDEX (PRIMARY)
+            WHERE resource BETWEEN CONCAT(the_key, X'1F30') AND after_slots
+                AND (token > own_token OR resource = after_slots)
+            ORDER BY resource LIMIT 1 FOR UPDATE;
+        DELETE FROM fencelock_fence WHERE resource = after_slots;
+    END IF;
+    IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
     END IF;
 END //
@@ -268,6 +275,7 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_lock_row(
     the_key VARBINARY(512), new_token BIGINT, OUT latest BIGINT UNSIGNED) SQL SECURITY DEFINER
 BEGIN
     DECLARE seen BIGINT;
+    DECLARE is_supported BOOLEAN;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
         CALL fencelock_refuse_if_stale(the_key, new_token);
         CALL fencelock_refuse_snapshot();
@@ -280,6 +288,10 @@ BEGIN
     IF seen > new_token THEN
         CALL fencelock_refuse(new_token, seen);
     END IF;
+    IF seen = new_token AND latest = 0 THEN -- the row is new: no holder came before
+        SET latest = NULL;
+    END IF;
+    CALL fencelock_check_snapshot(the_key, is_supported);
 END //
 
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_row */ /*M! DO 0 */ //
@@ -306,7 +318,7 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
     the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
 BEGIN
     DECLARE the_alias BLOB;
-    DECLARE latest, latest_of_alias BIGINT UNSIGNED;
+    DECLARE latest BIGINT UNSIGNED;
 
     IF the_resource IS NULL OR new_token IS NULL OR new_token <= 0 THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
@@ -315,11 +327,9 @@ BEGIN
     CALL fencelock_alias(the_resource, the_alias);
     CALL fencelock_lock_row(the_resource, new_token, latest);
     IF the_alias IS NOT NULL THEN
-        CALL fencelock_lock_row(the_alias, new_token, latest_of_alias);
-        CALL fencelock_check_snapshot(the_alias, latest_of_alias);
+        CALL fencelock_lock_row(the_alias, new_token, latest);
         CALL fencelock_refuse_after_permit(the_alias, new_token);
     END IF;
-    CALL fencelock_check_snapshot(the_resource, latest);
     CALL fencelock_refuse_after_permit(the_resource, new_token);
     CALL fencelock_claim_row(the_resource, new_token);
     IF the_alias IS NOT NULL THEN
@@ -352,8 +362,8 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
     the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
     DECLARE the_alias BLOB;
-    DECLARE seen, visible BIGINT;
-    DECLARE latest BIGINT UNSIGNED;
+    DECLARE seen BIGINT;
+    DECLARE is_supported BOOLEAN;
     DECLARE the_key VARBINARY(512) DEFAULT the_resource;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
@@ -362,10 +372,10 @@ BEGIN
     END;
 
     CALL fencelock_alias(the_resource, the_alias);
-    SELECT token, checks INTO seen, latest FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
+    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
     IF the_alias IS NOT NULL AND IFNULL(seen, 0) < own_token THEN -- claimed on another connection?
         SET the_key = the_alias;
-        SELECT token, checks INTO seen, latest FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
+        SELECT token INTO seen FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
     END IF;
     IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
@@ -374,11 +384,7 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32002,
             MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
     END IF;
-    -- A snapshot that has this holder's claim also has all that earlier holders committed.
-    SELECT token INTO visible FROM fencelock_fence WHERE resource = the_key;
-    IF NOT visible <=> own_token THEN
-        CALL fencelock_check_snapshot(the_key, latest);
-    END IF;
+    CALL fencelock_check_snapshot(the_key, is_supported);
     CALL fencelock_refuse_after_permit(the_resource, own_token);
     UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_resource;
     IF the_alias IS NOT NULL THEN
@@ -411,11 +417,12 @@ BEGIN
     END IF;
 END //
 
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_lock_row_shared */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_lock_row_shared(
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_share_row */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_share_row(
     the_key VARBINARY(512), own_token BIGINT, OUT latest BIGINT UNSIGNED) SQL SECURITY DEFINER
 BEGIN
     DECLARE seen BIGINT;
+    DECLARE is_supported BOOLEAN;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
         CALL fencelock_refuse_if_stale(the_key, own_token);
@@ -435,16 +442,19 @@ BEGIN
     END IF;
     IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
+    ELSEIF seen IS NOT NULL THEN
+        CALL fencelock_check_snapshot(the_key, is_supported);
     END IF;
 END //
 
--- The shared check of a resource. For a permit, it also claims the row `slot_key`, which is otherwise NULL.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_share */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_share(
-    the_resource VARBINARY(512), own_token BIGINT, slot_key VARBINARY(512)) SQL SECURITY DEFINER
+-- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
+-- claims nothing. If the resource was claimed before, new claims wait until this transaction ends.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
+    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
     DECLARE the_alias BLOB;
-    DECLARE latest, latest_of_alias BIGINT UNSIGNED;
+    DECLARE latest BIGINT UNSIGNED;
 
     IF the_resource IS NULL OR own_token IS NULL OR own_token <= 0 THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
@@ -452,25 +462,10 @@ BEGIN
     END IF;
     CALL fencelock_require_one_server();
     CALL fencelock_alias(the_resource, the_alias);
-    CALL fencelock_lock_row_shared(the_resource, own_token, latest);
+    CALL fencelock_share_row(the_resource, own_token, latest);
     IF the_alias IS NOT NULL THEN
-        CALL fencelock_lock_row_shared(the_alias, own_token, latest_of_alias);
+        CALL fencelock_share_row(the_alias, own_token, latest);
     END IF;
-    IF slot_key IS NOT NULL THEN
-        CALL fencelock_claim(slot_key, own_token);
-    END IF;
-    CALL fencelock_check_snapshot(the_resource, latest);
-    CALL fencelock_check_snapshot(the_alias, latest_of_alias);
-END //
-
--- For shared locks, where each holder has its own token: fails if a higher token was claimed or the
--- snapshot is outdated, and claims nothing. If the resource was claimed before, new claims wait until
--- this transaction ends.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_check_shared */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
-    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
-BEGIN
-    CALL fencelock_share(the_resource, own_token, NULL);
     CALL fencelock_warn_of_autocommit();
 END //
 
@@ -486,24 +481,46 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
             MESSAGE_TEXT = 'fencelock: the claim of a slot needs a resource of at most 505 bytes and a slot from 0';
     END IF;
-    CALL fencelock_share(the_resource, new_token, the_key);
+    CALL fencelock_check_shared(the_resource, new_token);
+    CALL fencelock_claim(the_key, new_token);
 END //
 
--- A claim or a shared check. The packages call it in a transaction that may have read, because it
--- checks the snapshot in every version of this kit.
+-- A claim or shared check that refuses an outdated snapshot on every server. Where it takes a plain
+-- read to find that out, it compares `checks`, which each transaction of a holder changes. That read
+-- takes a snapshot, and the rollback drops it again only if the transaction used no table before.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_join */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_join(
     the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
 BEGIN
+    DECLARE latest, visible BIGINT UNSIGNED;
+    DECLARE is_supported BOOLEAN;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+
+    CALL fencelock_check_snapshot(NULL, is_supported);
+    IF NOT is_supported AND the_resource IS NOT NULL AND own_token > 0 THEN
+        SAVEPOINT fencelock_before_snapshot;
+        IF is_shared THEN
+            CALL fencelock_share_row(the_resource, own_token, latest);
+        ELSE
+            CALL fencelock_lock_row(the_resource, own_token, latest);
+        END IF;
+        IF latest IS NOT NULL THEN
+            SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_resource;
+            IF NOT latest <=> visible THEN
+                CALL fencelock_refuse_snapshot();
+            END IF;
+            BEGIN
+                DECLARE CONTINUE HANDLER FOR 1305 BEGIN END; -- autocommit has no savepoints
+                ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
+            END;
+        END IF;
+    END IF;
     IF is_shared THEN
         CALL fencelock_check_shared(the_resource, own_token);
     ELSE
         CALL fencelock_claim(the_resource, own_token);
     END IF;
 END //
-
--- Earlier versions of this kit have it.
-DROP PROCEDURE IF EXISTS fencelock_share_row //
 
 -- Fails outside a transaction. For drivers that prepare each statement: MySQL cannot prepare
 -- SAVEPOINT, with which the packages otherwise find that out.

@@ -12,7 +12,7 @@ stores_environment = rig_environment + {
 test('stores', python,
     args: ['-m', 'unittest', '-v', 'command', 'store_sqlite', 'store_redis', 'store_postgresql.Kit', 'store_mysql.Kit',
         'postgresql_set_up', 'postgresql_loads', 'postgresql_guards', 'postgresql_checklist', 'without_kit.SQLite',
-        'first_claims', 'snapshots'],
+        'first_claims', 'snapshots.MariaDB', 'snapshots.OlderMariaDB'],
     env: stores_environment,
     depends: fencelock_tool,
     suite: 'fence', timeout: 600)
@@ -24,7 +24,7 @@ foreach name, cases : {
     'current_mariadb': ['store_mysql.CurrentMariaDB'],
     'slow_dumps': ['slow_dumps'],
     'galera': ['store_mysql.Galera'],
-    'mysql': ['store_mysql.MySQL', 'store_mysql.MySQLCalls'],
+    'mysql': ['store_mysql.MySQL', 'snapshots.MySQL', 'store_mysql.MySQLCalls'],
     'group_replication': ['store_mysql.GroupReplication'],
     'released_packages': ['released_packages'],
     'without_kit': ['without_kit.PostgreSQL', 'without_kit.MariaDB', 'without_kit.MySQL'],

@@ -1,17 +1,20 @@
-"""On MariaDB and MySQL, no claim or check succeeds in a transaction that cannot see what the last holder committed."""
+"""On MariaDB and MySQL, a claim or check refuses a snapshot that lacks the last holder's commit, and takes none."""
 import concurrent.futures
 import itertools
 import unittest
 
 import pymysql
 
-from fence.stores.store_mysql import LEVELS, MysqlSuite
+from fence.stores import mysql_servers
+from fence.stores.sql_suite import TABLES
+from fence.stores.store_mysql import KIT, LEVELS, MysqlSuite
 from rig import wait_for
 
 CALLS = {"claim": "claim('{}', {})", "shared": "check_shared('{}', {})", "permit": "claim_slot('{}', 0, {})"}
+JOINS = "join('{}', {}, FALSE)", "join('{}', {}, TRUE)"
 
 
-class MariaDB(MysqlSuite, unittest.TestCase):
+class EveryServer(MysqlSuite):
     def enter(self, how, name, token, on):
         self.sql("CALL fencelock_" + CALLS[how].format(name, token), on=on)
 
@@ -19,28 +22,35 @@ class MariaDB(MysqlSuite, unittest.TestCase):
         self.sql("BEGIN", on=side)
         self.payments("a", on=side)
 
-    def test_a_call_after_a_read_fails_only_if_a_holder_has_committed_since(self):
+    def assert_sees_a_later_commit(self, name, *calls):
         side = self.sides[0]
-        for how, token in itertools.product(CALLS, (5, 7)):  # without a row, and with one
+        self.sql("BEGIN", on=side)
+        for call in calls:
+            self.sql("CALL fencelock_" + call, on=side)
+        self.sql("INSERT INTO payment VALUES (%s, 0)", name)
+        self.assertEqual(self.payments(name, on=side), 1, calls)
+        self.sql("COMMIT", on=side)
+
+    def test_no_call_takes_the_snapshot(self):
+        for number, call in enumerate((*CALLS.values(), *JOINS)):
+            for token in 5, 7:  # without a row, and with one
+                self.assert_sees_a_later_commit(f"{number}/{token}", call.format(number, token))
+                self.claim(str(number), token)
+        self.assert_sees_a_later_commit("set", "check('0', 7)", *(call.format(1, 8) for call in CALLS.values()))
+
+    def test_a_join_refuses_an_old_snapshot(self):
+        side = self.sides[0]
+        for (number, call), token in itertools.product(enumerate(JOINS), (5, 7)):
             self.begin_and_read(side)
-            self.claim(how, token)
-            self.assertRaisesRegex(pymysql.Error, "32007", self.enter, how, how, token + 1, side)
+            self.claim(str(number), token)
+            with self.assertRaisesRegex(pymysql.Error, "32007"):
+                self.sql("CALL fencelock_" + call.format(number, token), on=side)
             self.roll_back(side)
             self.begin_and_read(side)
-            self.claim(f"not {how}", token)
-            for _ in range(2):
-                self.enter(how, how, token + 1, side)
+            self.sql("CALL fencelock_" + call.format(number, token), on=side)
             self.sql("COMMIT", on=side)
 
-    def test_a_check_needs_a_snapshot_that_has_its_claim(self):
-        self.begin_and_read(self.sides[0])
-        self.claim("a", 5)
-        self.assert_fails(32007, "check", "a", 5, on=self.sides[0])
-        self.roll_back(self.sides[0])
-        self.begin_and_read(self.sides[0])
-        self.fence("check", "a", 5, on=self.sides[0])
-
-    def test_a_set_that_waits_for_its_second_name_never_reads_old_data(self):
+    def test_a_set_that_waits_for_its_second_name_reads_what_it_waited_for(self):
         earlier, later = self.sides
         for first, second in itertools.product(CALLS, repeat=2):
             one, two = f"{first}/{second}/1", f"{first}/{second}/2"
@@ -55,10 +65,11 @@ class MariaDB(MysqlSuite, unittest.TestCase):
                 call = pool.submit(self.enter, second, two, 3, later)
                 wait_for(self.has_waiter, "the second call to wait")
                 self.sql("COMMIT", on=earlier)
-                self.assertRaisesRegex(pymysql.Error, "32007", call.result)
+                call.result()
+            self.assertEqual(self.payments(two, on=later), 1)
             self.roll_back(later)
 
-    def test_a_permit_locks_its_slot_before_it_takes_its_snapshot(self):
+    def test_a_permit_reads_what_the_last_holder_of_its_slot_committed(self):
         earlier, later = self.sides
         self.claim("a", 1)
         for side in self.sides:
@@ -80,6 +91,7 @@ class MariaDB(MysqlSuite, unittest.TestCase):
         for how in "claim", "check":
             self.assert_fails(32001, how, "gpu", 4)
         self.claim("gp", 1)
+        self.assertEqual(self.sql("SELECT resource FROM fencelock_fence"), [b"gp", b"gpu", b"gpu\x1f0", b"gpu\x1f12"])
 
     def test_the_search_for_permits_blocks_no_other_name(self):
         self.sql("SET innodb_lock_wait_timeout = 1")
@@ -90,6 +102,53 @@ class MariaDB(MysqlSuite, unittest.TestCase):
             self.isolate(level)
             self.sql("BEGIN", on=self.sides[0])
             self.sql(claim, on=self.sides[0])
-            for name in ["a", "c"] + [f"b/{level}/{claim}"] * (level != "SERIALIZABLE"):
+            for name in "a", "c", f"a/{level}/{claim}", f"b/{level}/{claim}":
                 self.claim(name, 1)
             self.roll_back(self.sides[0])
+
+
+class MariaDB(EveryServer, unittest.TestCase):
+    def test_a_call_after_a_read_fails_only_if_a_holder_has_committed_since(self):
+        side = self.sides[0]
+        for how, token in itertools.product(CALLS, (5, 7)):  # without a row, and with one
+            self.begin_and_read(side)
+            self.claim(how, token)
+            self.assertRaisesRegex(pymysql.Error, "32007", self.enter, how, how, token + 1, side)
+            self.roll_back(side)
+            self.begin_and_read(side)
+            self.claim(f"not {how}", token)
+            for _ in range(2):
+                self.enter(how, how, token + 1, side)
+            self.sql("COMMIT", on=side)
+
+    def test_a_check_needs_a_snapshot_that_has_its_claim(self):
+        self.begin_and_read(self.sides[0])
+        self.claim("a", 5)
+        self.assert_fails(32007, "check", "a", 5, on=self.sides[0])
+        self.roll_back(self.sides[0])
+        self.begin_and_read(self.sides[0])
+        self.fence("check", "a", 5, on=self.sides[0])
+
+    def test_no_join_of_a_set_takes_the_snapshot(self):
+        self.claim("a", 1)
+        self.assert_sees_a_later_commit("a", "claim('b', 2)", *(call.format("a", 2) for call in JOINS))
+
+    def test_a_trigger_refuses_an_old_snapshot(self):
+        self.sql("INSERT INTO payment VALUES ('b', 0)")
+        self.sql("CREATE TRIGGER paid BEFORE DELETE ON payment FOR EACH ROW CALL fencelock_claim('a', 2)")
+        self.begin_and_read(self.sides[0])
+        self.claim("a", 1)
+        self.assertRaisesRegex(pymysql.Error, "32007|1020", self.sql, "DELETE FROM payment", on=self.sides[0])
+
+
+class OlderMariaDB(EveryServer, unittest.TestCase):
+    def setUp(self):
+        super().setUp(KIT.replace("'innodb_snapshot_isolation'", "'no_such_variable'") + TABLES)
+
+
+class MySQL(EveryServer, unittest.TestCase):
+    make_server = mysql_servers.MySQL
+
+    def has_waiter(self):  # MySQL's status of InnoDB omits a transaction that has only read
+        with self.observer.cursor() as cursor:
+            return cursor.execute("SELECT 1 FROM performance_schema.data_lock_waits") > 0

@@ -52,7 +52,6 @@ enum Dialect {
      * characters.
      */
     static final String SLOT_SEPARATOR = "\u001f";
-    static final List<String> MYSQL_OLD_SNAPSHOT = List.of("32007");
     private static final int MYSQL_RESOURCE_MAX = 512;
     private static final int SQLITE_ARGUMENTS_MAX = 100;
     // The largest lock_timeout that PostgreSQL accepts.

@@ -296,7 +296,7 @@ public final class Fence {
         T result;
         try {
             Executor executor = sql -> Dialect.execute(connection, sql);
-            sendFirstClaims(store, connection, executor);
+            sendOn(connection, executor, claims, Past.NOTHING, Client.FOREVER);
             result = store.callInSavepoint(connection, work);
             // Check the shared locks again, because in MySQL the first claim of a resource does not wait for readers.
             send(store, executor, sharedClaims(), Past.NOTHING, Client.FOREVER);
@@ -317,23 +317,6 @@ public final class Fence {
         }
         connection.setAutoCommit(wasAutoCommit);
         return result;
-    }
-
-    /**
-     * Begins a transaction with its claims. In MySQL, the first claim takes the snapshot, so a later claim fails if it had to
-     * wait for another transaction. No work has run yet, so the transaction can simply begin again.
-     */
-    private void sendFirstClaims(Dialect store, Connection connection, Executor executor) throws SQLException {
-        while (true) {
-            try {
-                sendOn(connection, executor, claims, Past.NOTHING, Client.FOREVER);
-                return;
-            } catch (SQLException error) {
-                if (!store.reports(error, Dialect.MYSQL_OLD_SNAPSHOT))
-                    throw error;
-                connection.rollback();
-            }
-        }
     }
 
     /** Like {@link #send}, but does not wait for a transaction that is itself waiting for this call. */
