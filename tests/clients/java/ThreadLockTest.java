@@ -156,6 +156,22 @@ public class ThreadLockTest {
     }
 
     @Test
+    public void aNestedRetryGetsNoNewTokenUntilItsCallerHasLearnedOfTheLoss() {
+        FencedLock lock = lostAfter(1, "nested");
+        assertThrows(LockLost.class, lock::isHeldByCurrentThread);
+        for (Runnable outerEnd : new Runnable[] {lock::unlock, lock::isHeldByCurrentThread}) {
+            lostAfter(2, "nested");
+            assertThrows(LockLost.class, lock::isHeldByCurrentThread);
+            assertThrows(LockLost.class, lock::lock);
+            assertThrows(LockLost.class, lock::unlock);
+            assertThrows(LockLost.class, lock::tryLock);
+            assertThrows(LockLost.class, outerEnd::run);
+        }
+        lock.lock();
+        lock.unlock();
+    }
+
+    @Test
     public void aLostLockRefusesAReentryAndCanBeLockedAgainAfterItsUnlock() throws Exception {
         FencedLock lock = client.reentrantLock("lost");
         lock.lock();

@@ -147,7 +147,8 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
      * Returns true from {@link #lock} until the calling thread's final {@link #unlock}.
      *
      * @throws LockLost the lock was lost, which false would hide from {@code if (held) unlock()}. The lock is then released,
-     *                  so the thread can lock it again. Each {@code unlock} that is still owed throws too
+     *                  and the thread can lock it again once each caller that had entered it has asked or unlocked. Each
+     *                  {@code unlock} that is still owed throws too
      */
     public boolean isHeldByCurrentThread() {
         if (isEntered() && hold().loss().filter(loss -> !hold().isCleanup(loss)).isPresent())
@@ -165,8 +166,8 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         } catch (LockLost lost) {
             Abandoned abandoned = client.abandoned.computeIfAbsent(owner(), unused -> new Abandoned());
             abandoned.error = lost;
-            abandoned.owedUnlocks += entries.reads + entries.writes;
-            abandoned.owedAnswers += entries.reads + entries.writes;
+            abandoned.owedUnlocks = entries.reads + entries.writes;
+            abandoned.owedAnswers = entries.reads + entries.writes;
         }
     }
 
@@ -178,6 +179,10 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     private <E extends Exception> void enter(Duration wait, Acquire<E> acquire) throws E {
         Entries entries = client.entries.get(owner());
         if (entries == null) {
+            // With a new token, a nested retry could commit what its caller decided under the lost one.
+            Abandoned abandoned = client.abandoned.get(owner());
+            if (abandoned != null && abandoned.owedAnswers > 0)
+                throw abandoned.error;
             var options = isShared ? new LockOptions().shared() : new LockOptions();
             entries = new Entries(acquire.await(new LockRequest(client, name, wait, options)));
             client.entries.put(owner(), entries);

@@ -123,8 +123,18 @@ public final class Lock implements AutoCloseable {
         return fastToken;
     }
 
-    /** The rest of the lease if no further heartbeat is acknowledged; zero: lost or released. */
+    /**
+     * The rest of the lease if no further heartbeat is acknowledged; zero: lost or released. Zero counts like false from
+     * {@link #isValid}.
+     */
     public Duration remaining() {
+        Duration remaining = timeLeft();
+        if (remaining.isZero())
+            record.mayHaveStopped = true;
+        return remaining;
+    }
+
+    Duration timeLeft() {
         long ms = request.loss.get() != null ? 0 : handle.use(C::fl_lock_remaining_ms);
         Reference.reachabilityFence(this);
         return Duration.ofMillis(ms);
@@ -157,8 +167,15 @@ public final class Lock implements AutoCloseable {
         throw record.refuse(loss().map(this::lost).orElseGet(() -> new LockLost(name() + " was released or has expired")));
     }
 
-    /** Why the lock was lost; empty: it is held, or was released. */
+    /** Why the lock was lost; empty: it is held, or was released. A loss counts like false from {@link #isValid}. */
     public Optional<Loss> loss() {
+        Optional<Loss> loss = knownLoss();
+        if (loss.isPresent())
+            record.mayHaveStopped = true;
+        return loss;
+    }
+
+    Optional<Loss> knownLoss() {
         int cause = handle.use(C::fl_lock_lost_cause);
         Reference.reachabilityFence(this); // releases and extensions end with this call, so it covers them too
         if (cause != 0) // the callback may not have run yet
@@ -288,7 +305,7 @@ public final class Lock implements AutoCloseable {
     }
 
     private void finishExtension(RuntimeException failure) {
-        Loss loss = loss().orElse(null);
+        Loss loss = knownLoss().orElse(null);
         leave();
         if (failure != null)
             throw loss != null ? record.refuse(lost(loss)) : failure;
@@ -302,7 +319,7 @@ public final class Lock implements AutoCloseable {
     }
 
     private void finishRelease(RuntimeException failure) {
-        Loss loss = loss().orElse(null);
+        Loss loss = knownLoss().orElse(null);
         if (!leaseId.isEmpty() && failure != null && !(failure instanceof LockLost)) {
             isClosed.set(false);
             throw failure;
