@@ -105,6 +105,10 @@ class InvalidType(InvalidArgument, TypeError):
     """An argument has the wrong type."""
 
 
+class InvalidAttribute(InvalidType, AttributeError):
+    """An object lacks an attribute because it has the wrong type. For hasattr(), the attribute is simply missing."""
+
+
 class ClientClosed(Error, ValueError):
     """The client was closed before or during the call."""
 

@@ -1,6 +1,7 @@
 """Refuses a fenced block that takes another connection from its SQLAlchemy engine, and ignores the fenced one."""
 from __future__ import annotations
 
+import warnings
 from contextlib import contextmanager
 from dataclasses import dataclass
 from importlib import import_module
@@ -8,6 +9,7 @@ from typing import Any, Iterator, Tuple
 
 from ._context import WorkVariable
 from ._errors import FenceError
+from ._fence import FenceWarning
 
 
 @dataclass(eq=False)
@@ -25,7 +27,8 @@ def expecting_use(connection: Any) -> Iterator[None]:
     """Raises FenceError if the block runs statements through the pool of `connection`, but none on `connection`.
 
     Use it for a connection that the work can get only from `with fenced(...) as`. A block that runs no statement at all
-    is correct, for example if its batch is empty.
+    is correct, for example if its batch is empty. But it looks the same as one that has used another engine or thread,
+    so it gets a warning.
     """
     def note_use(*_: Any) -> None:
         block.has_used_connection = True
@@ -50,6 +53,9 @@ def expecting_use(connection: Any) -> Iterator[None]:
         raise FenceError("your code did not use the fenced connection, but another one, whose statements are not "
                          "protected: use the connection or session from `with fenced(...) as`",
                          reason="OTHER_CONNECTION")
+    if not block.has_used_connection:
+        warnings.warn("your code did not use the connection or session from `with fenced(...) as`: statements on "
+                      "other connections are not protected", FenceWarning)
 
 
 def _note_statement(connection: Any, *_: Any) -> None:

@@ -11,11 +11,16 @@ class Unused:
     """Belongs to a call that protects nothing until it is entered or awaited.
 
     Python notices the mistake only when it drops the call's result, and a destructor cannot raise an error. So the lock
-    raises FenceError when its work ends. A plain token has no such end, and gets a warning.
+    raises FenceError at its next use, or when its work ends. The warning is for a plain token, and for work that does
+    neither.
     """
 
     def __init__(self, lock: Union[Grant, Sequence[Grant]], mistake: str):
         self._holds, self._mistake = holds_of(lock), mistake
+        for hold in self._holds:
+            if hold.unused_fence:
+                self.dismiss()
+                hold.refuse_unused_fence()
 
     def dismiss(self) -> None:
         self._mistake = ""
@@ -24,5 +29,4 @@ class Unused:
         if self._mistake:
             for hold in self._holds:
                 hold.unused_fence = self._mistake
-            if not self._holds:
-                warnings.warn(self._mistake, FenceWarning, stacklevel=2)
+            warnings.warn(self._mistake, FenceWarning, stacklevel=2)

@@ -63,6 +63,10 @@ class Strict(Case):
 
 
 class Threads(Strict):
+    def test_hasattr_tells_a_grant_from_a_request(self):
+        with self.client.lock(self.name) as lock:
+            self.assertFalse(hasattr(lock, "acquire"))
+
     def test_a_request_ends_its_own_hold_on_the_thread_of_another(self):
         one, two, three = self.thread(), self.thread(), self.thread()
         for lock in (self.client.lock(self.name, permits=2), self.client.lock(self.name, shared=True),

@@ -22,7 +22,7 @@ class Fenced(Case):
 
     def lose(self, lock):
         self.node.lose(self.name)
-        wait_for(lambda: lock.lost_cause, "the loss")
+        wait_for(lambda: lock._hold.cause, "the loss")  # A public read would tell the work.
 
 
 class EarlyStops(Fenced):
@@ -32,11 +32,18 @@ class EarlyStops(Fenced):
             yield
         self.assertEqual((caught.exception.commit, fencelock.is_retryable(caught.exception)), ("committed", True))
 
-    def test_a_loop_that_stops_at_is_valid_gets_lock_lost(self):
-        with self.cut_short(), self.client.lock(self.name) as lock:
-            while lock.is_valid():
-                self.commit(lock)
-                self.lose(lock)
+    def test_a_loop_that_stops_at_any_sign_of_the_loss_gets_lock_lost(self):
+        for lasts in lambda: lock.is_valid(), lambda: not lock.lost_cause, lambda: lock.remaining >= 1:
+            with self.cut_short(), self.client.lock(self.name) as lock:
+                while lasts():
+                    self.commit(lock)
+                    self.lose(lock)
+
+    def test_work_that_saw_no_sign_of_the_loss_has_finished(self):
+        with self.assertRaises(fencelock.LostAfterCommit), self.client.lock(self.name) as lock:
+            self.assertTrue(lock.is_valid() and lock.remaining and not lock.lost_cause)
+            self.commit(lock)
+            self.lose(lock)
 
     def test_so_does_one_that_stops_because_too_little_time_is_left(self):
         with self.cut_short(), self.client.lock(self.name) as lock:
@@ -69,6 +76,21 @@ class EarlyStops(Fenced):
 
 
 class DroppedFences(Fenced):
+    def setUp(self):
+        super().setUp()
+        catcher = warnings.catch_warnings(record=True)
+        self.warnings = catcher.__enter__()
+        self.addCleanup(catcher.__exit__)
+        warnings.simplefilter("always")
+
+    def test_work_that_never_ends_is_warned_and_fails_at_the_next_use_of_its_lock(self):
+        lock = self.client.lock(self.name).acquire()
+        fencelock.fenced(self.database, lock)
+        self.assertIn("without `with`", str(self.warnings[-1].message))
+        for use in (lock.check, lock.is_valid, lock.progress, lambda: fencelock.fenced(self.database, lock),
+                    lambda: fencelock.aio.claim(self.database, lock), lock.release):
+            self.assertRaisesRegex(fencelock.FenceError, "without `with`", use)
+
     def test_fenced_without_with_fails_the_block_and_the_release(self):
         with self.assertRaisesRegex(fencelock.FenceError, "without `with`"), self.client.lock(self.name) as lock:
             fencelock.fenced(self.database, lock)
