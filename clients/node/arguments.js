@@ -173,6 +173,9 @@ function options(given, call, checks) {
   return checked;
 }
 
+/** The fields of a set's member. They include all that `lock.members` reports, but the cluster chooses the slots. */
+const MEMBER = { name: text, shared: flag, permits: count, mode: text, slot() {}, slots() {} };
+
 /**
  * Validates the names of a set, and returns them as members. A name that is a plain string gets its mode from
  * `defaults`.
@@ -180,9 +183,11 @@ function options(given, call, checks) {
  */
 function members(names, defaults) {
   const list = [...names].map((each) => {
-    const { name, shared, permits: limit } = typeof each === "object"
-      ? options(each, "each of names", { name: text, shared: flag, permits }) : { ...defaults, name: each };
-    return { name: text(name, "each of names"), shared, permits: limit };
+    const { name, mode, shared, permits: limit } = typeof each === "object"
+      ? options(each, "each of names", MEMBER) : { ...defaults, name: each, mode: undefined };
+    if (mode !== undefined && mode !== (limit ? "counted" : mode === "shared" ? "shared" : "exclusive"))
+      throw new RangeError(`mode "${mode}" does not fit ${name}: omit it, and use shared or permits`);
+    return { name: text(name, "each of names"), shared: shared ?? mode === "shared", permits: limit };
   });
   if (list.length === 0) throw new RangeError("names must not be an empty list");
   return list;

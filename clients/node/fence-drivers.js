@@ -8,7 +8,7 @@ const { MYSQL, POSTGRESQL } = require("./fence-stores");
  * @typedef {object} Link A database connection that is used for one fenced transaction.
  * @property {Store} store
  * @property {{ query(sql: string): Promise<unknown> }} connection
- * @property {import("node:events").EventEmitter} [pool] The pool that lent the connection, if any.
+ * @property {object} [pool] The pool that lent the connection, if any.
  * @property {object} identity An object that is the same for all wrappers of this connection.
  * @property {() => Promise<boolean>} isInTransaction
  * @property {(isolation?: string) => Promise<unknown>} begin

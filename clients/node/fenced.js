@@ -24,8 +24,8 @@ const ISOLATION = /^(read uncommitted|read committed|repeatable read|serializabl
 const enclosing = new AsyncLocalStorage();
 /** The connections that are in a fenced transaction. @type {WeakSet<object>} */
 const busy = new WeakSet();
-/** @type {WeakMap<object, { users: number, note(): void }>} */
-const poolWatches = new WeakMap();
+/** The pools whose use is recorded. @type {WeakSet<object>} */
+const watchedPools = new WeakSet();
 
 /** @param {any} database @param {Arguments} rest */
 function fenced(database, ...rest) {
@@ -111,41 +111,59 @@ async function beginAndCommit(link, { fence, isolation, work }) {
 /** @param {Link} link @param {Work} work */
 async function runWork(link, work) {
   const loan = new Loan(), close = () => { loan.isOpen = false; };
-  const stopWatching = link.watchEnd?.(close), stopWatchingPool = link.pool && watchPool(link.pool);
+  const stopWatching = link.watchEnd?.(close);
+  if (link.pool) watchPool(link.pool);
   const own = enclosing.getStore()?.at(-1);
   if (own) own.pool = link.pool;
+  let hasWaited = false;
+  const turn = setImmediate(() => { hasWaited = true; });
   try {
     const result = await work(loan.view(link.connection));
     if (loan.isUsed || !link.pool) return result;
-    if (own?.hasUsedPool) {
-      throw new FenceError("the callback of fenced() used the pool instead of its connection, so its statements were not " +
-        "protected: send them through the callback's argument, as in (tx) => tx.query(...)", { reason: "OTHER_CONNECTION" });
+    if (own?.hasUsedPool || hasWaited && ignoresArgument(work)) {
+      throw new FenceError("the callback of fenced() did not use its connection, and other connections are not protected: " +
+        'send your statements through its argument, as in (tx) => tx.query(...). If it has none, send tx.query("SELECT 1")',
+      { reason: "OTHER_CONNECTION" });
     }
-    // Work without a statement is correct, as for an empty batch. But work without a parameter may use another pool.
-    if (work.length === 0) warnOnce("the callback of fenced() ignores its connection: no other connection is protected");
+    // This cannot be refused: an empty batch is correct, and looks the same as work that has used another pool.
+    warnOnce("the callback of fenced() did not use its connection: statements on other connections are not protected");
     return result;
   } finally {
     close();
+    clearImmediate(turn);
     stopWatching?.();
-    stopWatchingPool?.();
   }
 }
 
 /**
- * Records which fenced transactions take a further connection from the pool. All transactions on a pool share one
- * listener, because Node.js warns of more than ten.
- * @param {import("node:events").EventEmitter} pool @returns {() => void} A function that stops watching.
+ * Whether the function's source shows that no run of it can use its first argument. Unlike a run without a statement,
+ * this does not depend on the data. It is false in doubt, as for a bound function or a destructured parameter.
+ * @param {Work} work
+ */
+function ignoresArgument(work) {
+  const source = Function.prototype.toString.call(work);
+  const head = /^(?:async\b\s*)?(?:([\w$]+)\s*=>|(?:function\b)?[\w$\s]*\(\s*([\w$]*)\s*\))/.exec(source);
+  if (!head) return false;
+  const parameter = head[1] ?? head[2], words = source.slice(head[0].length).split(/[^\w$]+/);
+  return !words.some((word) => word && [parameter, "arguments", "native"].includes(word));
+}
+
+/**
+ * Records which fenced transactions ask the pool for a further connection, as `query` does too. The pool's `acquire`
+ * event would not do: if the pool is busy, it fires in the context of the code that releases a connection.
+ * @param {any} pool
  */
 function watchPool(pool) {
-  const watch = poolWatches.get(pool) ?? {
-    users: 0,
-    note() {
+  if (watchedPools.has(pool)) return;
+  watchedPools.add(pool);
+  const method = "getConnection" in pool ? "getConnection" : "connect";
+  const value = new Proxy(pool[method], {
+    apply(...call) {
       for (const each of enclosing.getStore() ?? []) each.hasUsedPool ||= each.pool === pool;
+      return Reflect.apply(...call);
     },
-  };
-  poolWatches.set(pool, watch);
-  if (watch.users++ === 0) pool.on?.("acquire", watch.note);
-  return () => --watch.users === 0 && pool.off?.("acquire", watch.note);
+  });
+  Object.defineProperty(pool, method, { value, writable: true, configurable: true });
 }
 
 /**

@@ -31,7 +31,7 @@ class WorkRecord {
    * still roll back.
    */
   #isInDoubt = false;
-  /** How often isValid() has returned false. The work may have stopped early after such an answer. */
+  /** How often the lock has told the work that it is not valid. The work may have stopped early after such an answer. */
   invalidAnswers = 0;
   /** How many of those answers were followed by a successful extend(), which shows that the work has continued. */
   #settledAnswers = 0;

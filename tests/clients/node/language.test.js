@@ -224,8 +224,13 @@ test("a minimum hold that was probably meant as seconds is refused, and its reme
   await client.withLock("unit", { minHold: 0 }, () => {});
 });
 
-test("a name of a set refuses to be a semaphore without permits", () =>
-  assert.rejects(client.acquire([{ name: "no permits", permits: 0 }]), /permits must be at least 1: omit it/));
+test("a set accepts the members of another set, and keeps their modes", async () => {
+  const names = ["plain", { name: "counted", permits: 2 }, { name: "read", shared: true }];
+  const members = await client.withLock(names, {}, (lock) => lock.members);
+  await client.withLock(members, {}, (lock) => assert.deepEqual(lock.members, members));
+  for (const mode of ["counted", "sharde"])
+    await assert.rejects(client.acquire([{ name: "plain", mode }]), /does not fit plain/);
+});
 
 test("a lease refuses progress(), and keeps its ID out of logs", async () => {
   const lease = await client.acquire("secret", { lease: 600000 });

@@ -49,12 +49,15 @@ test("`await using` cannot know that its block has finished", async () => {
   await assert.rejects(lock[Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")](), UNFINISHED);
 });
 
-test("the page's loop reports that it has stopped early, and a loop with break does not", async () => {
+test("the page's loop reports that it has stopped early, and so does a break at any sign of the loss", async () => {
   const page = fs.readFileSync(`${__dirname}/../../../clients/node/README.md`, "utf8");
   const [, loop] = /```js\n(for \(const id of.*?)```/s.exec(page);
   const pay = (lock) => { commit(lock); return lose(lock); };
   const run = (code) => client.withLock("loop", { wait: 60000 }, (lock) =>
     new Function("lock", "pay", "invoiceIds", `return (async () => { ${code} })()`)(lock, pay, [1, 2]));
   await assert.rejects(run(loop), UNFINISHED);
-  await assert.rejects(run(loop.replace("lock.signal.throwIfAborted()", "if (lock.signal.aborted) break")), FINISHED);
+  const stoppingAt = (sign) => run(loop.replace("lock.signal.throwIfAborted()", `if (${sign}) break`));
+  for (const sign of ["lock.signal.aborted", "lock.loss", "lock.remaining < 1"])
+    await assert.rejects(stoppingAt(sign), UNFINISHED);
+  await assert.rejects(stoppingAt("id === 1 ? lock.signal.aborted || lock.loss || !lock.remaining : true"), FINISHED);
 });

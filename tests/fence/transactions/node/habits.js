@@ -1,6 +1,7 @@
 "use strict";
 // What only the drivers of Node.js invite.
 const assert = require("node:assert/strict");
+const { EventEmitter, once } = require("node:events");
 const { promisify } = require("node:util");
 const mysql = require("mysql2");
 const pg = require("pg");
@@ -82,15 +83,29 @@ async function noStatementFollowsTheEndOfTheTransaction(database, lock) {
   });
 }
 
+const poolWarnings = [];
+process.on("warning", ({ message }) => poolWarnings.push(message));
+
 async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, lock) {
   const { host, port, user, database: name } = database.options ?? (database.pool ?? database).config.connectionConfig;
   const server = { host, port, user, database: name };
-  const pool = driver === "pg-pool" ? new pg.Pool(server) : mysql.createPool(server).promise();
+  const pool = driver === "pg-pool" ? new pg.Pool({ ...server, max: 2 })
+    : mysql.createPool({ ...server, connectionLimit: 2 }).promise();
   const query = (connection) => connection.query("SELECT 1");
-  const warnings = [], collect = ({ message }) => warnings.push(message);
-  process.on("warning", collect);
   for (const given of [pool, pool, pool.pool ?? pool]) // with a new connection, an idle one, and mysql2's callback pool
     await assert.rejects(fenced(given, lock, () => query(pool)), { reason: "OTHER_CONNECTION", message: /tx.query/ });
+  // If the pool is busy, the connection is handed over in the context of another request.
+  const taken = await (pool.getConnection?.() ?? pool.connect()), asked = new EventEmitter();
+  once(asked, "asked").then(() => taken.release());
+  await assert.rejects(fenced(pool, lock, () => Promise.all([query(pool), asked.emit("asked")])), { reason: "OTHER_CONNECTION" });
+  // Another pool, such as that of Knex, is refused if the callback never names its connection.
+  const other = () => query(database.promise?.() ?? database);
+  // eslint-disable-next-line no-unused-vars -- the unused parameter is the mistake
+  for (const work of [() => other(), async (tx) => { await other(); }, async function pay(tx) { await other(); }])
+    await assert.rejects(fenced(pool, lock, work), { reason: "OTHER_CONNECTION" });
+  const emptyBatch = async (tx) => { await other(); await Promise.all([].map(() => query(tx))); };
+  for (const work of [() => {}, emptyBatch, emptyBatch.bind(null), (...all) => emptyBatch(...all)])
+    await fenced(pool, lock, work);
   await fenced(pool, lock, (tx) => Promise.all([query(tx), query(pool)]));
   // An empty batch is correct, even while another request uses the pool.
   let began, finish;
@@ -100,9 +115,9 @@ async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, 
     await Promise.all([].map(() => query(tx)));
   });
   await otherRequest;
-  assert.deepEqual(warnings, []);
-  assert.equal((pool.pool ?? pool).listenerCount("acquire"), 0);
-  process.off("warning", collect);
+  // It gets only the warning that is meant for work on another pool, which appears once in a process.
+  await new Promise(setImmediate);
+  assert.match(poolWarnings.join(), /did not use its connection/);
   await pool.end();
 }
 
