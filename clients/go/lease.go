@@ -107,7 +107,7 @@ func (l *Lock) watchLease() {
 // watchDeadline checks the lease repeatedly until it ends. It continues after Client.Close, because the work under a
 // lease may continue too.
 func (l *Lock) watchDeadline() {
-	if left := l.Remaining(); left > 0 {
+	if left := l.held().Remaining(); left > 0 {
 		time.AfterFunc(clock.Min(left, deadlineCheckMax), l.watchDeadline)
 	} else {
 		l.noticeEnd()

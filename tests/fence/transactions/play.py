@@ -19,7 +19,7 @@ A player reads lines of fields with tabs between them, and answers each with one
     release KEY
     token KEY | check KEY
     await_loss KEY                    without telling the work, as is_valid() would
-    is_valid KEY                      answers 1 or 0. Only if the language's plan has HAS_IS_VALID
+    QUESTION KEY                      one of the plan's VALIDITY_QUESTIONS, such as is_valid: answers 1 or 0
     last_commit                       the field of the latest "lost"
     last_loss                         its message
     last_refusal                      the message of the latest "fence"
@@ -279,15 +279,17 @@ class Retry:
 
 class Validity:
     def test_a_block_that_was_told_that_its_lock_is_invalid_has_not_finished(self):
-        self.enter_block()
-        self.assertEqual(self.pay("held", 1), "ok")
-        self.lose("held", "account/7")
-        self.expect("0", "is_valid", "held")
-        self.expect_loss("committed", "return")
+        for payment, question in enumerate(plans.of(self.language).VALIDITY_QUESTIONS, start=1):
+            self.enter_block()
+            self.assertEqual(self.pay("held", payment), "ok")
+            self.lose("held", "account/7")
+            self.expect("0", question, "held")
+            self.expect_loss("committed", "return")
 
     def test_a_block_that_was_always_told_that_its_lock_is_valid_has_finished(self):
         self.enter_block()
-        self.expect("1", "is_valid", "held")
+        for question in plans.of(self.language).VALIDITY_QUESTIONS:
+            self.expect("1", question, "held")
         self.assertEqual(self.pay("held", 1), "ok")
         self.lose("held", "account/7")
         self.expect("lost after commit", "return")
@@ -303,7 +305,7 @@ def fenced_plan(language):
             bases = [cases.Cases, Habits, STORE_CASES[name]] + [cases.ConnectionCases] * is_connection
             bases += [session_cases.SessionCases] * (driver in ("sqlalchemy-session", "sqlalchemy-async"))
             if driver in plans.of(language).RETRYING:
-                bases += [Retry] + [Validity] * getattr(plans.of(language), "HAS_IS_VALID", False)
+                bases += [Retry, Validity]
             bases += [claim_cases.WriteLockCases] * (name == "sqlite")
             yield driver, name, bases, examples
 

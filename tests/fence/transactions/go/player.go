@@ -107,6 +107,11 @@ func play(ctx context.Context, tx handle, command string, fields []string) (answ
 		if ctx.Done() != nil { // the work is cancelled next
 			<-ctx.Done()
 		}
+	case "has_time":
+		answer = "0"
+		if locks[fields[0]].(*fencelock.Lock).Remaining() > 0 {
+			answer = "1"
+		}
 	case "last_refusal":
 		answer = latestRefusal
 	case "last_loss":

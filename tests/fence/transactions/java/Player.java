@@ -96,9 +96,15 @@ public class Player {
             case "token" -> {
                 return String.valueOf(locks.get(fields[1]).token());
             }
-            case "await_loss" -> {
-                while (!locks.get(fields[1]).remaining().isZero())
-                    Thread.sleep(5);
+            case "await_loss" -> locks.get(fields[1]).whenLost().join();
+            case "has_no_loss" -> {
+                return locks.get(fields[1]).loss().isPresent() ? "0" : "1";
+            }
+            case "has_no_notice" -> {
+                return locks.get(fields[1]).whenLost().isDone() ? "0" : "1";
+            }
+            case "has_time" -> {
+                return locks.get(fields[1]).remaining().isZero() ? "0" : "1";
             }
             case "is_valid" -> {
                 return locks.get(fields[1]).isValid(Duration.ZERO) ? "1" : "0";

@@ -6,6 +6,7 @@ const { inspect } = require("node:util");
 const mysql = require("mysql2");
 const pg = require("pg");
 const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, claim, fenced, isRetryable, kit } = require("fencelock");
+const { recordOf } = require(require.resolve("fencelock").replace(/index\.js$/, "work-record"));
 const checkFailedRollback = require("./failed_rollback");
 const connectFramework = require("./frameworks");
 const checkHabits = require("./habits");
@@ -71,12 +72,15 @@ const commands = {
     return work();
   }),
   is_valid: (_, key) => String(Number(locks[key].isValid())),
+  has_time: (_, key) => String(Number(locks[key].remaining > 0)),
   check: (_, key) => locks[key].check(),
   grant: (_, key, name, token) => { locks[key] = { name, token: BigInt(token) }; },
   release: (_, key) => locks[key].release(),
   token: (_, key) => String(locks[key].token),
   await_loss(_, key) {
+    const record = recordOf.get(locks[key]), { invalidAnswers } = record;
     while (locks[key].remaining > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+    record.invalidAnswers = invalidAnswers; // the test has waited, and not the work
   },
   last_refusal: () => latestRefusal.message,
   last_loss: () => latestLoss.message,

@@ -2,7 +2,7 @@
 
     DRIVERS     for fenced calls: the driver, its stores, whether it can tell of an open transaction, and its examples
     RETRYING    the drivers that play the page's retry loop
-    HAS_IS_VALID  optional: the package can ask whether a lock is valid without getting an error
+    VALIDITY_QUESTIONS  the player's commands that ask whether a lock is valid without getting an error
     CLAIMING    for claims: the driver, its stores, and the examples that it plays on PostgreSQL
     PLAIN       for the claims that `make test-extra` plays: the driver and its stores
     EXAMPLES    optional: the code that those numbers refer to, in place of all examples of the page

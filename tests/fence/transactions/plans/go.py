@@ -11,3 +11,4 @@ if os.environ.get("GO_FRAMEWORKS"):  # the player of tests/frameworks/go
     DRIVERS += [("pgx-pool", PG, False, []), ("pgx-conn", PG, True, []), ("pgx-stdlib", PG, False, [])]
     CLAIMING += [("pgx-pool", PG, []), ("pgx-simple", PG, []), ("sqlx", ALL, []), ("gorm", ALL, []),
                  ("gorm-prepared", PG + MY, [])]
+VALIDITY_QUESTIONS = ["has_time"]

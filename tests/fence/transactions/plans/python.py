@@ -32,7 +32,7 @@ DRIVERS = [
 if not os.environ.get("PYTHON_RELEASE", platform.python_version()).startswith("3.11"):
     DRIVERS += [("sqlite3-true", LITE, False, []), ("sqlite3-false", LITE, False, [])]  # Connection.autocommit
 RETRYING = ["psycopg2", "pymysql", "sqlite3"]
-HAS_IS_VALID = True
+VALIDITY_QUESTIONS = ["is_valid", "has_time"]
 PLAIN = [("psycopg2-autocommit", PG), ("pymysql-autocommit", MY), ("sqlite3-autocommit", LITE)]
 CLAIMING = [
     ("psycopg2-autocommit", PG, []), ("pymysql-autocommit", MY, []), ("sqlite3-autocommit", LITE, []),

@@ -99,7 +99,10 @@ class Player:
         return self.locks[key].token
 
     def await_loss(self, key):
-        wait_for(lambda: not self.locks[key].remaining, "the loss")
+        wait_for(lambda: not self.locks[key]._hold.remaining, "the loss")  # a public read would tell the work
+
+    def has_time(self, key):
+        return int(self.locks[key].remaining > 0)
 
     def is_valid(self, key):
         return int(self.locks[key].is_valid())
