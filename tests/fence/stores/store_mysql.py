@@ -43,7 +43,7 @@ class MysqlSuite(SqlSuite):
         return error.args[:1] == (32001,)
 
     def is_conflict(self, error):
-        return isinstance(error, pymysql.Error) and error.args[0] in (1020, 1180, 1213, 3101)
+        return isinstance(error, pymysql.Error) and error.args[0] in (1020, 1180, 1213, 3101, 32007)
 
     def has_waiter(self):
         with self.observer.cursor() as cursor:  # information_schema.innodb_trx is cached
