@@ -11,6 +11,7 @@ if not with_programs
     subdir_done()
 endif
 subdir('core')
+subdir('access')
 subdir('protocol')
 subdir('node')
 subdir('store')

@@ -5,13 +5,13 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "access/rules_file.h"
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/buf.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "base/log.h"
-#include "gateway/rules_file.h"
 #include "net/address.h"
 #include "recovery/durability.h"
 

@@ -9,9 +9,9 @@
 
 #include <stdatomic.h>
 
+#include "access/credentials.h"
 #include "core/rules.h"
 #include "daemon/options.h"
-#include "gateway/credentials.h"
 #include "net/tls/tls.h"
 
 enum fl_settings_part {

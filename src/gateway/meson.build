@@ -45,7 +45,6 @@ gateway_served = files(
     'caller.c',
     'calls.c',
     'client_meter.c',
-    'credentials.c',
     'fast_link.c',
     'fast_orders.c',
     'fast_queries.c',
@@ -60,7 +59,6 @@ gateway_served = files(
     'placement.c',
     'redis_setting.c',
     'rules.c',
-    'rules_file.c',
     'stream.c',
     'survey.c',
     'unary.c',
@@ -69,8 +67,8 @@ gateway_served = files(
 )
 gateway_lib = static_library('fencelock-gateway', [gateway_served, descriptors],
     include_directories: src_inc,
-    dependencies: [gateway_pure_dep, rpc_dep, fast_dep, openssl])
+    dependencies: [gateway_pure_dep, access_dep, rpc_dep, fast_dep, openssl])
 gateway_dep = declare_dependency(
     link_with: gateway_lib,
     include_directories: src_inc,
-    dependencies: [gateway_pure_dep, rpc_dep, fast_dep, openssl])
+    dependencies: [gateway_pure_dep, access_dep, rpc_dep, fast_dep, openssl])

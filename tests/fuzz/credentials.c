@@ -1,8 +1,8 @@
 /* The operator's file of credentials. */
 #include "fuzz.h"
 
+#include "access/credentials.h"
 #include "base/error.h"
-#include "gateway/credentials.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -1,8 +1,8 @@
 /* The operator's file of rules, and rules as the log has them: one content, one encoding. */
 #include "fuzz.h"
 
+#include "access/rules_file.h"
 #include "base/error.h"
-#include "gateway/rules_file.h"
 
 static bool visit(void *ctx, struct fl_str prefix)
 {

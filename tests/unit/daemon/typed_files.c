@@ -9,6 +9,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "access/credentials.h"
+#include "access/rules_file.h"
 #include "base/alloc.h"
 #include "base/endpoint.h"
 #include "base/error.h"
@@ -16,8 +18,6 @@
 #include "cli/placement/placement_file.h"
 #include "cli/settings.h"
 #include "daemon/options.h"
-#include "gateway/credentials.h"
-#include "gateway/rules_file.h"
 
 /* --- A typist --- */
 

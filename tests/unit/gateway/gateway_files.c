@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "access/credentials.h"
+#include "access/rules_file.h"
 #include "base/error.h"
-#include "gateway/credentials.h"
-#include "gateway/rules_file.h"
 
 /* Of "my-secret", as sha256sum gives it. */
 #define HASH "sha256:186ef76e9d6a723ecb570d4d9c287487d001e5d35f7ed4a313350a407950318e"

@@ -5,7 +5,7 @@
 
 #include <time.h>
 
-#include "gateway/rules_file.h"
+#include "access/rules_file.h"
 
 /* Of "my-secret". */
 #define HASH "sha256:186ef76e9d6a723ecb570d4d9c287487d001e5d35f7ed4a313350a407950318e"

@@ -1,6 +1,6 @@
 /* The session stream and the watch, between one client and the nodes. */
 #include "../seeded.h"
-#include "gateway/rules_file.h"
+#include "access/rules_file.h"
 #include "gateway/throttle.h"
 #include "gateway_rig.h"
 

@@ -1,4 +1,4 @@
-#include "gateway/credentials.h"
+#include "access/credentials.h"
 
 #include <ctype.h>
 #include <stdlib.h>

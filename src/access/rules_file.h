@@ -9,8 +9,8 @@
  * `team-*` means all identities with this prefix, `*` all identities, `anonymous` clients without
  * authentication. Raise the serial with each change: the whole cluster uses the rules with the
  * highest serial, so an old file has no effect. */
-#ifndef FL_GATEWAY_RULES_FILE_H
-#define FL_GATEWAY_RULES_FILE_H
+#ifndef FL_ACCESS_RULES_FILE_H
+#define FL_ACCESS_RULES_FILE_H
 
 #include "base/text.h"
 #include "core/rules.h"

@@ -1,4 +1,4 @@
-#include "gateway/rules_file.h"
+#include "access/rules_file.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,8 +5,8 @@
  *
  * `fencelock credential payments` creates a credential and prints its line. An identity may have
  * several, so that it can get a new one before the old one expires. */
-#ifndef FL_GATEWAY_CREDENTIALS_H
-#define FL_GATEWAY_CREDENTIALS_H
+#ifndef FL_ACCESS_CREDENTIALS_H
+#define FL_ACCESS_CREDENTIALS_H
 
 #include <stdint.h>
 
