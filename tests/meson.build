@@ -66,7 +66,7 @@ fast_bugs_lib = static_library('fast-bugs', seeded.process(fast_pure, files('../
     c_args: seeded_args,
     dependencies: [net_dep, base_dep, bugs_dep, hiredis])
 fast_bugs_dep = declare_dependency(link_with: fast_bugs_lib, dependencies: [net_dep, base_dep, bugs_dep])
-gateway_bugs_lib = static_library('gateway-bugs', seeded.process(gateway_pure, gateway_served), descriptors,
+gateway_bugs_lib = static_library('gateway-bugs', seeded.process(gateway_pure, gateway_served), access_sources, descriptors,
     c_args: seeded_args,
     dependencies: [node_bugs_dep, rpc_dep, proto_dep, fast_dep, openssl])
 gateway_bugs_dep = declare_dependency(

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <time.h>
 
 #include <openssl/crypto.h>
@@ -10,6 +11,7 @@
 
 #include "base/alloc.h"
 #include "base/arena.h"
+#include "base/assert.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/map.h"
@@ -86,25 +88,41 @@ static const char *read_expiry(char *rest, uint64_t *ret_ms)
     return NULL;
 }
 
-static const char *read_credential(struct fl_text *text, struct fl_credential *credential)
+const char *fl_identity_fault(const struct fl_text_word *who)
+{
+    if (!who->is_quoted && fl_value_lookalike_fault(who->text) != NULL)
+        return fl_value_lookalike_fault(who->text);
+    if (who->has_comma)
+        return "has a comma after the identity: remove the comma, or put it in quotes if it is "
+               "part of the identity";
+    if (who->text.len == 0 || who->text.len > FL_IDENTITY_MAX || fl_str_has_control(who->text))
+        return "has an invalid identity: use 1 to 128 bytes of text in UTF-8";
+    return NULL;
+}
+
+const char *fl_credential_read_line(struct fl_text *text, struct fl_credential *credential)
 {
     struct fl_text_word who, hash;
 
     if (!fl_text_word(text, &who) || !fl_text_word(text, &hash))
         return "must be IDENTITY sha256:HASH [expires=DATE]";
-    if (!who.is_quoted)
-        fl_text_refuse(text, fl_value_lookalike_fault(who.text));
-    if (who.has_comma)
-        return "has a comma after the identity: remove the comma, or put it in quotes if it is "
-               "part of the identity";
+    if (fl_identity_fault(&who) != NULL)
+        return fl_identity_fault(&who);
     credential->identity = who.text;
-    if (who.text.len == 0 || who.text.len > FL_IDENTITY_MAX || fl_str_has_control(who.text))
-        return "has an invalid identity: use 1 to 128 bytes of text in UTF-8";
     if (!read_digest(hash.text, credential->digest))
         return "has an invalid hash: use sha256: and 64 hex digits, as \"fencelock credential\" "
                "prints them";
     credential->expires_ms = UINT64_MAX;
     return fl_text_has_word(text) ? read_expiry(fl_text_rest(text), &credential->expires_ms) : NULL;
+}
+
+struct fl_access_item fl_credential_item(const struct fl_credential *credential)
+{
+    uint64_t expires_s = credential->expires_ms / 1000;
+
+    return (struct fl_access_item){.who = credential->identity,
+                                   .digest = {(const char *)credential->digest, FL_DIGEST_BYTES},
+                                   .value = expires_s <= FL_EXPIRY_S_MAX ? expires_s : 0};
 }
 
 /* --- The whole file --- */
@@ -122,7 +140,7 @@ static bool has_digest(const void *value, const void *key)
 static const char *add_credential(struct fl_credentials *credentials, struct fl_text *text)
 {
     struct fl_credential *credential = fl_arena_alloc(&credentials->arena, sizeof *credential);
-    const char *fault = read_credential(text, credential);
+    const char *fault = fl_credential_read_line(text, credential);
 
     if (fault != NULL)
         return fault;
@@ -135,15 +153,44 @@ static const char *add_credential(struct fl_credentials *credentials, struct fl_
     return NULL;
 }
 
-int fl_credentials_parse(struct fl_str text, const uint64_t hash_key[2],
-                         struct fl_credentials **ret_credentials, char *why)
+static struct fl_credentials *credentials_new(const uint64_t hash_key[2])
 {
     struct fl_credentials *credentials = fl_xcalloc(1, sizeof *credentials);
-    struct fl_text reader;
-    int r;
 
     credentials->hash_key = (struct fl_hash_key){hash_key[0], hash_key[1]};
     fl_arena_init(&credentials->arena);
+    return credentials;
+}
+
+struct fl_credentials *fl_credentials_from_access(const struct fl_access *access,
+                                                  const uint64_t hash_key[2])
+{
+    struct fl_credentials *credentials = credentials_new(hash_key);
+
+    for (size_t i = 0; i < fl_access_count(access); i++) {
+        const struct fl_access_item *item = fl_access_at(access, i);
+        struct fl_credential *credential;
+
+        if (item->digest.len == 0)
+            continue;
+        credential = fl_arena_alloc(&credentials->arena, sizeof *credential);
+        memcpy(credential->digest, item->digest.data, FL_DIGEST_BYTES);
+        credential->identity = item->who;
+        credential->expires_ms = item->value != 0 ? item->value * 1000 : UINT64_MAX;
+        credential->item = i;
+        fl_map_insert(&credentials->by_digest, hash_of(credentials, credential->digest),
+                      credential);
+    }
+    return credentials;
+}
+
+int fl_credentials_parse(struct fl_str text, const uint64_t hash_key[2],
+                         struct fl_credentials **ret_credentials, char *why)
+{
+    struct fl_credentials *credentials = credentials_new(hash_key);
+    struct fl_text reader;
+    int r;
+
     fl_text_init(&reader, text, NULL);
     while (fl_text_next_line(&reader))
         fl_text_refuse(&reader, add_credential(credentials, &reader));
@@ -174,6 +221,17 @@ const struct fl_credential *fl_credentials_next(const struct fl_credentials *cre
                                                 size_t *cursor)
 {
     return credentials != NULL ? fl_map_next(&credentials->by_digest, cursor) : NULL;
+}
+
+const char *fl_secret_new(char out[FL_SECRET_SIZE])
+{
+    char *digits = stpcpy(out, FL_SECRET_PREFIX);
+    uint8_t random[32];
+
+    FL_REQUIRE(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
+    for (size_t i = 0; i < sizeof random; i++)
+        sprintf(digits + 2 * i, "%02x", random[i]);
+    return out;
 }
 
 void fl_credential_digest(struct fl_str secret, uint8_t ret_digest[FL_DIGEST_BYTES])

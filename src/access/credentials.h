@@ -10,13 +10,13 @@
 
 #include <stdint.h>
 
-#include "base/str.h"
+#include "base/text.h"
+#include "core/access.h"
 
 /* After a credential expired, its client may keep and release its locks for this time (C67). A
  * credential that is removed from the file is invalid at once. */
 #define FL_CREDENTIAL_GRACE_MS (3600u * 1000)
 #define FL_CREDENTIALS_MAX     100000u
-#define FL_DIGEST_BYTES        32
 
 struct fl_credentials;
 
@@ -24,18 +24,32 @@ struct fl_credential {
     uint8_t digest[FL_DIGEST_BYTES];
     struct fl_str identity; /* borrowed from the credentials */
     uint64_t expires_ms;    /* wall clock; UINT64_MAX: never */
+    size_t item; /* its place among the items of the access document, if it is from there */
 };
+
+/* These two return NULL, or the rest of a sentence about the line. The identity borrows from it. */
+const char *fl_identity_fault(const struct fl_text_word *who);
+const char *fl_credential_read_line(struct fl_text *text, struct fl_credential *credential);
+/* Borrows from the credential. */
+struct fl_access_item fl_credential_item(const struct fl_credential *credential);
 
 /* `hash_key` should be random per process. FL_E_INVALID: `why` (256 bytes) has the line and the
  * error. */
 int fl_credentials_parse(struct fl_str text, const uint64_t hash_key[2],
                          struct fl_credentials **ret_credentials, char *why);
+/* The secrets of an access document, from which they borrow. */
+struct fl_credentials *fl_credentials_from_access(const struct fl_access *access,
+                                                  const uint64_t hash_key[2]);
 void fl_credentials_free(struct fl_credentials *credentials);
 size_t fl_credentials_count(const struct fl_credentials *credentials); /* NULL: 0 */
 /* In any order; start with a cursor of 0. NULL: no more, or `credentials` is NULL. */
 const struct fl_credential *fl_credentials_next(const struct fl_credentials *credentials,
                                                 size_t *cursor);
 
+/* The prefix lets people and secret scanners recognize a secret. 256 random bits follow it. */
+#define FL_SECRET_PREFIX "fencelock_"
+#define FL_SECRET_SIZE   (sizeof FL_SECRET_PREFIX + 64)
+const char *fl_secret_new(char out[FL_SECRET_SIZE]);
 void fl_credential_digest(struct fl_str secret, uint8_t ret_digest[FL_DIGEST_BYTES]);
 /* Takes the same time for wrong digests. NULL: unknown. */
 const struct fl_credential *fl_credentials_find(const struct fl_credentials *credentials,

@@ -1,7 +1,10 @@
-access_lib = static_library('fencelock-access', files(
+access_sources = files(
     'credentials.c',
+    'document.c',
+    'document_text.c',
     'rules_file.c',
-),
+)
+access_lib = static_library('fencelock-access', access_sources,
     include_directories: src_inc,
     dependencies: [core_dep, base_dep, openssl],
     pic: true)

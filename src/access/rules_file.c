@@ -7,36 +7,31 @@
 #include "base/error.h"
 #include "base/value.h"
 
-#define SERIAL_MAX     UINT64_C(999999999999999999)
 #define IDENTITIES_MAX 1000 /* in one line */
 #define NOT_A_RULE     "must be WHO RIGHTS NAMES, such as: payments acquire,read payout/"
 
 /* The word "all", which includes admin only for all names. */
 enum { EVERY_RIGHT = FL_RIGHTS_ALL + 1 };
 
+/* Reads one line. */
 struct parser {
-    struct fl_text text;
-    uint64_t serial;
-    struct fl_buf rules;
-
-    /* Of the present line. */
+    struct fl_text *text;
+    struct fl_buf *rules;
     struct fl_access_rule identities[IDENTITIES_MAX];
     size_t n_identities;
     unsigned rights;
 };
 
-static void read_serial(struct parser *parser)
+const char *fl_rules_read_serial(struct fl_text *text, uint64_t *ret_serial)
 {
-    struct fl_text *text = &parser->text;
     struct fl_text_word keyword, number;
 
     if (!fl_text_word(text, &keyword) || !fl_value_is(keyword.text, "serial") ||
         !fl_text_word(text, &number) ||
-        !fl_str_to_number(number.text, SERIAL_MAX, &parser->serial) || parser->serial == 0 ||
+        !fl_str_to_number(number.text, FL_RULES_SERIAL_MAX, ret_serial) || *ret_serial == 0 ||
         fl_text_has_word(text))
-        fl_text_refuse(
-            text,
-            "must be the serial number of the rules, which is 1 or more, for example: serial 1");
+        return "must be the serial number of the rules, which is 1 or more, for example: serial 1";
+    return NULL;
 }
 
 /* Removes a wildcard. A doubtful word keeps the meaning that allows less. */
@@ -59,7 +54,7 @@ static struct fl_str read_pattern(struct fl_text *text, struct fl_str word, bool
 
 static void add_identity(struct parser *parser, const struct fl_text_word *word)
 {
-    struct fl_text *text = &parser->text;
+    struct fl_text *text = parser->text;
     struct fl_access_rule rule = {.who = read_pattern(text, word->text, word->is_quoted)};
 
     rule.is_who_prefix = rule.who.len != word->text.len;
@@ -112,18 +107,18 @@ static void add_rules(struct parser *parser, struct fl_str prefix)
 
     if ((parser->rights & EVERY_RIGHT) != 0)
         rights |= prefix.len == 0 ? FL_RIGHTS_ALL : FL_RIGHTS_ALL & ~FL_RIGHT_ADMIN;
-    for (size_t i = 0; i < parser->n_identities && parser->rules.len <= FL_RULES_BYTES_MAX; i++) {
+    for (size_t i = 0; i < parser->n_identities && parser->rules->len <= FL_RULES_BYTES_MAX; i++) {
         struct fl_access_rule rule = parser->identities[i];
 
         rule.prefix = prefix;
         rule.rights = (uint8_t)rights;
-        fl_text_refuse(&parser->text, fl_access_rule_fault(&rule));
-        fl_access_rule_put(&parser->rules, &rule);
+        fl_text_refuse(parser->text, fl_access_rule_fault(&rule));
+        fl_access_rule_put(parser->rules, &rule);
     }
-    if (parser->rules.len > FL_RULES_BYTES_MAX) {
+    if (parser->rules->len > FL_RULES_BYTES_MAX) {
         snprintf(fault, sizeof fault, "exceeds the limit: the rules are larger than %u KiB",
                  (unsigned)(FL_RULES_BYTES_MAX / 1024));
-        fl_text_refuse(&parser->text, fault);
+        fl_text_refuse(parser->text, fault);
     }
 }
 
@@ -138,18 +133,18 @@ static void add_prefixes(struct parser *parser, const struct fl_text_word *word)
     struct fl_str part = {word->text.data, 0};
 
     if (word->text.len == 0) /* as a template leaves an unset variable */
-        fl_text_refuse(&parser->text, "has an empty prefix, which would match all names: write the "
-                                      "prefix, or * if you mean all names");
+        fl_text_refuse(parser->text, "has an empty prefix, which would match all names: write the "
+                                     "prefix, or * if you mean all names");
     for (size_t i = 0; i < word->text.len; i++) {
         if (!word->is_quoted && word->text.data[i] == ',' && i + 1 < word->text.len &&
             ends_like_prefix(part)) {
-            add_rules(parser, read_pattern(&parser->text, part, false));
+            add_rules(parser, read_pattern(parser->text, part, false));
             part = (struct fl_str){word->text.data + i + 1, 0};
         } else {
             part.len++;
         }
     }
-    add_rules(parser, read_pattern(&parser->text, part, word->is_quoted));
+    add_rules(parser, read_pattern(parser->text, part, word->is_quoted));
 }
 
 static bool is_foreign_comment(const char *at)
@@ -162,7 +157,7 @@ static bool is_foreign_comment(const char *at)
  * name with a blank, must not give access. */
 static void read_prefixes(struct parser *parser, struct fl_text_word word)
 {
-    struct fl_text *text = &parser->text;
+    struct fl_text *text = parser->text;
     bool is_after_blank = false, has_more;
 
     do {
@@ -188,7 +183,7 @@ static void read_prefixes(struct parser *parser, struct fl_text_word word)
 /* Returns NULL, or the error. */
 static const char *read_rule(struct parser *parser)
 {
-    struct fl_text *text = &parser->text;
+    struct fl_text *text = parser->text;
     struct fl_text_word word = {.has_comma = true};
     bool needs_right = true;
 
@@ -217,6 +212,18 @@ static const char *read_rule(struct parser *parser)
     return NOT_A_RULE;
 }
 
+const char *fl_rules_read_line(struct fl_text *text, struct fl_buf *rules)
+{
+    struct parser *parser = fl_xalloc(sizeof *parser);
+    const char *fault;
+
+    parser->text = text;
+    parser->rules = rules;
+    fault = read_rule(parser);
+    free(parser);
+    return fault;
+}
+
 int fl_rules_parse(struct fl_str text, struct fl_rules **ret_rules, char *why)
 {
     return fl_rules_parse_and_warn(text, NULL, ret_rules, why);
@@ -225,22 +232,23 @@ int fl_rules_parse(struct fl_str text, struct fl_rules **ret_rules, char *why)
 int fl_rules_parse_and_warn(struct fl_str text, struct fl_warnings *warnings,
                             struct fl_rules **ret_rules, char *why)
 {
-    struct parser *parser = fl_xcalloc(1, sizeof *parser);
+    struct fl_buf rules = FL_BUF_INIT;
+    struct fl_text reader;
+    uint64_t serial = 0;
     int r;
 
-    fl_text_init(&parser->text, text, warnings);
-    if (fl_text_next_line(&parser->text))
-        read_serial(parser);
-    while (fl_text_next_line(&parser->text))
-        fl_text_refuse(&parser->text, read_rule(parser));
-    r = fl_text_finish(&parser->text, why);
-    if (r == FL_OK && fl_rules_new(parser->serial, fl_buf_str(&parser->rules), ret_rules) < 0) {
+    fl_text_init(&reader, text, warnings);
+    if (fl_text_next_line(&reader))
+        fl_text_refuse(&reader, fl_rules_read_serial(&reader, &serial));
+    while (fl_text_next_line(&reader))
+        fl_text_refuse(&reader, fl_rules_read_line(&reader, &rules));
+    r = fl_text_finish(&reader, why);
+    if (r == FL_OK && fl_rules_new(serial, fl_buf_str(&rules), ret_rules) < 0) {
         snprintf(why, FL_TEXT_WHY_BYTES,
                  "no rules, so no client would have access: to give every client full "
                  "access, add the lines \"* all *\" and \"anonymous all *\"");
         r = FL_E_INVALID;
     }
-    fl_buf_deinit(&parser->rules);
-    free(parser);
+    fl_buf_deinit(&rules);
     return r;
 }

@@ -15,6 +15,13 @@
 #include "base/text.h"
 #include "core/rules.h"
 
+#define FL_RULES_SERIAL_MAX UINT64_C(999999999999999999)
+
+/* These two read the current line, and return NULL or the rest of a sentence about it. The second
+ * appends the line's rules in their encoded form. */
+const char *fl_rules_read_serial(struct fl_text *text, uint64_t *ret_serial);
+const char *fl_rules_read_line(struct fl_text *text, struct fl_buf *rules);
+
 /* FL_E_INVALID: `why` (256 bytes) has the line and the error. */
 int fl_rules_parse(struct fl_str text, struct fl_rules **ret_rules, char *why);
 /* The same, and reports doubtful lines. */

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/codec.h"
 #include "base/error.h"
+#include "core/access.h"
 #include "core/rules.h"
 #include "placement/placement.h"
 
@@ -109,6 +110,18 @@ static const char *rules_fault(const struct fl_command *c, const char **ret_why)
     return NULL;
 }
 
+static const char *access_fault(const struct fl_command *c, const char **ret_why)
+{
+    struct fl_access *access;
+
+    if (c->serial <= c->replaces || fl_access_new(NULL, c->items, &access) < 0) {
+        *ret_why = "has an invalid serial, secret or limit";
+        return "document";
+    }
+    fl_access_free(access);
+    return rules_fault(c, ret_why);
+}
+
 /* The state has the table in canonical form, with a floor, and must be able to read it again. */
 static const char *table_fault(struct fl_str text)
 {
@@ -185,6 +198,9 @@ const char *fl_command_fault(const struct fl_command *c, const char **ret_why)
         return token_fault(c->token, ret_why);
     case FL_CMD_SET_RULES:
         return rules_fault(c, ret_why);
+    case FL_CMD_SET_ACCESS:
+        field = operator_fault(c, ret_why);
+        return field != NULL ? field : access_fault(c, ret_why);
     case FL_CMD_SET_PLACEMENT:
         return placement_fault(c, ret_why);
     case FL_CMD_EXTEND_LEASE:
@@ -332,6 +348,14 @@ static void code_command(struct fl_codec *codec, struct fl_command *c, uint8_t t
         fl_codec_varint(codec, &c->serial);
         fl_codec_str(codec, &c->rules, FL_RULES_BYTES_MAX);
         break;
+    case FL_CMD_SET_ACCESS:
+        fl_codec_varint(codec, &c->serial);
+        fl_codec_varint(codec, &c->replaces);
+        fl_codec_str(codec, &c->rules, FL_RULES_BYTES_MAX);
+        fl_codec_str(codec, &c->items, FL_ACCESS_BYTES_MAX);
+        fl_codec_str(codec, &c->actor, FL_CLIENT_MAX);
+        fl_codec_str(codec, &c->reason, FL_REASON_MAX);
+        break;
     case FL_CMD_SET_PLACEMENT:
         fl_codec_u64(codec, &c->instance);
         fl_codec_varint(codec, &c->serial);
@@ -391,6 +415,8 @@ void fl_batch_add(struct fl_buf *buf, const struct fl_command *command)
 
 static unsigned last_type_of(uint16_t level)
 {
+    if (level >= FL_ACCESS_LEVEL)
+        return FL_CMD_SET_ACCESS;
     if (level >= FL_LONG_CALL_IDS_LEVEL)
         return DETACH_OF_LONG_CALL;
     if (level == 5)

@@ -68,7 +68,7 @@ static void read_next(struct fl_machine *m, struct saver *s)
 void fl_machine_update_digest(struct fl_machine *m, uint64_t passed_ms)
 {
     struct saver s = {.m = m, .write = digest, .ctx = &m->digest};
-    size_t n_rules = fl_rules_count(m->rules);
+    size_t n_rules = fl_rules_count(m->rules), n_items = fl_access_count(m->access);
     size_t max = passed_ms < READ_MAX / READ_PER_MS ? passed_ms * READ_PER_MS : READ_MAX;
 
     fl_buf_reserve(&s.buf, 2 * READ_MAX);
@@ -84,6 +84,8 @@ void fl_machine_update_digest(struct fl_machine *m, uint64_t passed_ms)
         fl_buf_put_u32(&s.buf, m->blocks.used);
     if (n_rules != 0)
         fl_access_rule_put(&s.buf, fl_rules_at(m->rules, m->index % n_rules));
+    if (n_items != 0)
+        fl_access_item_put(&s.buf, fl_access_at(m->access, m->index % n_items));
     /* Read at most one full cycle. Dead sessions are skipped, because their claims end soon. */
     for (uint64_t n = m->n_sessions != 0 ? m->n_sessions + m->n_holds + m->n_waits : 0;
          n != 0 && s.buf.len < max; n--)

@@ -229,7 +229,9 @@ struct fl_machine {
     uint64_t n_leases; /* among the sessions */
     uint32_t lease_max_ms;
     bool has_granted_lease;
-    struct fl_rules *rules; /* owned; NULL: none */
+    struct fl_rules *rules;                /* owned; NULL: none */
+    struct fl_access *access;              /* owned; NULL: the cluster has no access document */
+    struct fl_access_change access_change; /* not part of the state */
     struct {
         struct fl_placement *table; /* owned; NULL: none, and this cluster grants every name */
         struct fl_buf text;         /* the same, in canonical form */

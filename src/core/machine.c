@@ -1,5 +1,6 @@
 #include "core/machine.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -82,7 +83,8 @@ static void apply_set_caller(struct fl_machine *m, const struct fl_command *comm
 static void apply_set_rules(struct fl_machine *m, const struct fl_command *command)
 {
     struct fl_rules *rules = NULL;
-    int r = fl_rules_new(command->serial, command->rules, &rules);
+    /* No file changes access once there is a document. */
+    int r = m->access != NULL ? FL_E_STALE : fl_rules_new(command->serial, command->rules, &rules);
 
     if (r == FL_OK)
         r = m->level >= 3 && fl_rules_continue(m->rules, rules) ? 1
@@ -95,6 +97,36 @@ static void apply_set_rules(struct fl_machine *m, const struct fl_command *comma
     }
     fl_rules_free(rules);
     fl_machine_answer(m, command, r < 0 ? FL_ANS_OLD_RULES : FL_ANS_OK);
+}
+
+static void apply_set_access(struct fl_machine *m, const struct fl_command *command)
+{
+    struct fl_access_change *change = &m->access_change;
+
+    if (command->replaces != fl_rules_serial(m->rules)) {
+        fl_machine_answer(m, command, FL_ANS_OLD_RULES);
+        return;
+    }
+    fl_access_free(m->access);
+    fl_rules_free(m->rules);
+    /* The decoder has read both in the same way. */
+    FL_REQUIRE(fl_rules_new(command->serial, command->rules, &m->rules) == FL_OK);
+    FL_REQUIRE(fl_access_new(m->rules, command->items, &m->access) == FL_OK);
+    change->index = m->index;
+    change->replaced = command->replaces;
+    snprintf(change->author, sizeof change->author, "%.*s", FL_STR_ARGS(command->actor));
+    snprintf(change->address, sizeof change->address, "%.*s", FL_STR_ARGS(command->reason));
+    fl_machine_answer(m, command, FL_ANS_OK);
+}
+
+const struct fl_access *fl_machine_access(const struct fl_machine *m)
+{
+    return m->access;
+}
+
+const struct fl_access_change *fl_machine_access_change(const struct fl_machine *m)
+{
+    return &m->access_change;
 }
 
 static void apply_command(struct fl_machine *m, uint64_t term, const struct fl_command *command)
@@ -138,6 +170,9 @@ static void apply_command(struct fl_machine *m, uint64_t term, const struct fl_c
         if (command->token > m->token)
             m->token = command->token;
         fl_machine_answer(m, command, FL_ANS_OK);
+        break;
+    case FL_CMD_SET_ACCESS:
+        apply_set_access(m, command);
         break;
     case FL_CMD_SET_RULES:
         apply_set_rules(m, command);
@@ -357,6 +392,7 @@ void fl_machine_free(struct fl_machine *m)
     fl_claims_deinit(m);
     fl_names_deinit(m);
     fl_sessions_deinit(m);
+    fl_access_free(m->access);
     fl_rules_free(m->rules);
     free(m->placed.table);
     fl_buf_deinit(&m->placed.text);

@@ -1,4 +1,5 @@
 core_sources = files(
+    'access.c',
     'acquire.c',
     'block.c',
     'call.c',

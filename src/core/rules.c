@@ -409,6 +409,14 @@ bool fl_rules_allow(const struct fl_rules *rules, struct fl_str identity, enum f
     return false;
 }
 
+bool fl_rules_allow_all(const struct fl_rules *rules, struct fl_str identity)
+{
+    for (unsigned right = FL_RIGHT_ACQUIRE; right <= FL_RIGHT_ADMIN; right <<= 1)
+        if (!fl_rules_allow(rules, identity, (enum fl_right)right, FL_STR("")))
+            return false;
+    return true;
+}
+
 bool fl_rules_know(const struct fl_rules *rules, struct fl_str identity, enum fl_right right)
 {
     size_t at;

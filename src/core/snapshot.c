@@ -38,6 +38,8 @@ enum record {
 
     RECORD_LONGEST_TTL = 20,     /* from level 2; if no live session has it */
     RECORD_LONGEST_SESSION = 21, /* from level 3 */
+    RECORD_ACCESS =
+        22, /* from level 7; after the rules: a part of the items, or empty at their end */
 };
 enum claim_flag {
     CLAIM_MODE = 3,
@@ -246,6 +248,26 @@ static void save_rules(struct saver *s)
     fl_buf_put_varint(&s->buf, fl_rules_serial(s->m->rules));
 }
 
+#define ACCESS_PART_BYTES 4096u
+
+static void save_access(struct saver *s)
+{
+    struct fl_str rest, part;
+
+    if (s->m->access == NULL)
+        return;
+    rest = fl_access_bytes(s->m->access);
+    for (; rest.len != 0; rest = (struct fl_str){rest.data + part.len, rest.len - part.len}) {
+        part =
+            (struct fl_str){rest.data, rest.len < ACCESS_PART_BYTES ? rest.len : ACCESS_PART_BYTES};
+        fl_buf_put_u8(&s->buf, RECORD_ACCESS);
+        fl_buf_put_str(&s->buf, part);
+        fl_saver_flush(s, PIECE_BYTES);
+    }
+    fl_buf_put_u8(&s->buf, RECORD_ACCESS);
+    fl_buf_put_str(&s->buf, FL_STR(""));
+}
+
 #define PLACEMENT_PART_BYTES 4096u
 
 static void save_placement(struct saver *s)
@@ -350,6 +372,7 @@ int fl_machine_save(const struct fl_machine *m, fl_machine_writer write, void *c
     s.order = fl_xcalloc(m->n_places, sizeof *s.order);
     fl_save_header(&s);
     save_rules(&s);
+    save_access(&s);
     save_placement(&s);
     save_predecessors(&s);
     save_longest_ttl(&s);
@@ -382,7 +405,7 @@ struct loader {
     uint8_t *data; /* owned; [at, len) was not parsed yet */
     size_t at, len;
     bool is_end;
-    struct fl_buf rules, placement, reservations;
+    struct fl_buf rules, access, placement, reservations;
     bool has_begun;              /* rules and placement are complete */
     fl_handle lock;              /* of the last name record */
     struct ranked_claim *claims; /* owned */
@@ -549,6 +572,25 @@ static int load_rules(struct loader *l, struct fl_reader *r)
         return FL_E_MALFORMED;
     result = fl_rules_new(serial, bytes, &l->m->rules);
     if (result == FL_OK && !fl_str_equal(fl_rules_bytes(l->m->rules), bytes))
+        return FL_E_MALFORMED; /* not in canonical order */
+    return result;
+}
+
+static int load_access(struct loader *l, struct fl_reader *r)
+{
+    struct fl_str part = fl_reader_str(r, ACCESS_PART_BYTES);
+    int result;
+
+    /* Only the last part is short. */
+    if (fl_reader_failed(r) || l->has_begun || l->m->level < FL_ACCESS_LEVEL ||
+        l->m->rules == NULL || l->m->access != NULL || l->access.len > FL_ACCESS_BYTES_MAX ||
+        (part.len != 0 && l->access.len % ACCESS_PART_BYTES != 0))
+        return FL_E_MALFORMED;
+    fl_buf_put(&l->access, part.data, part.len);
+    if (part.len != 0)
+        return FL_OK;
+    result = fl_access_new(l->m->rules, fl_buf_str(&l->access), &l->m->access);
+    if (result == FL_OK && !fl_str_equal(fl_access_bytes(l->m->access), fl_buf_str(&l->access)))
         return FL_E_MALFORMED; /* not in canonical order */
     return result;
 }
@@ -799,8 +841,9 @@ static int load_record(struct loader *l, bool *ret_end)
 
     if (type < RECORD_RULE && !l->has_begun) {
         if ((l->rules.len != 0 && l->m->rules == NULL) ||
+            (l->access.len != 0 && l->m->access == NULL) ||
             (l->placement.len != 0 && l->m->placed.table == NULL))
-            return FL_E_MALFORMED; /* rules without their serial, a table without its last record */
+            return FL_E_MALFORMED; /* rules, items or a table without their last record */
         l->has_begun = true;
     }
     switch (type) {
@@ -809,6 +852,9 @@ static int load_record(struct loader *l, bool *ret_end)
         break;
     case RECORD_RULES:
         result = load_rules(l, &r);
+        break;
+    case RECORD_ACCESS:
+        result = load_access(l, &r);
         break;
     case RECORD_PLACEMENT:
         result = load_placement(l, &r);
@@ -987,6 +1033,7 @@ int fl_machine_load(const uint64_t hash_key[2], fl_machine_source read, void *ct
     free(l.data);
     free(l.claims);
     fl_buf_deinit(&l.rules);
+    fl_buf_deinit(&l.access);
     fl_buf_deinit(&l.placement);
     fl_buf_deinit(&l.reservations);
     if (r < 0) {

@@ -69,6 +69,7 @@ static struct fl_restore describe_node(const struct fl_options *o, const char *b
         .address = fl_options_peer(o, o->node_id),
         .peers = o->peers,
         .n_peers = o->n_peers,
+        .access = o->restored_access,
         .token_floor = o->min_token,
         .now_ms = fl_wall_ms(),
         .old_ttl = o->old_ttl,

@@ -19,10 +19,12 @@ static const struct group {
     {"Node and cluster",
      "node-id dir cluster cluster-id zone peer peers gateway require-placement confirm-placement"},
     {"Addresses", "listen peer-listen http-listen http-host"},
-    {"Creating and restoring a cluster", "bootstrap bootstrap-wait init probe restore min-token "
-                                         "old-cluster-stopped old-ttl leases-ended check-backup"},
-    {"TLS and access control", "tls-cert tls-key tls-ca tls-client-ca tls-client-certs peer-name "
-                               "peer-names gateway-name gateway-names credentials rules"},
+    {"Creating and restoring a cluster",
+     "bootstrap bootstrap-wait init probe restore min-token "
+     "old-cluster-stopped old-ttl leases-ended access check-backup"},
+    {"TLS and access control",
+     "tls-cert tls-key tls-ca tls-client-ca tls-client-certs peer-name "
+     "peer-names gateway-name gateway-names credentials rules access-gateway"},
     {"Fast locks in Redis",
      "strict-prefix strict-prefixes redis redis-sentinels redis-user redis-password "
      "redis-password-file redis-sentinel-user redis-sentinel-password redis-sentinel-password-file "

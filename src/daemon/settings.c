@@ -353,7 +353,7 @@ void fl_settings_warn(const struct fl_settings *settings)
                 "revocation lists for clients to %s",
                 o->tls_ca, o->tls_client_ca);
     /* The cluster keeps the rules of another process, or of an earlier start. */
-    if (o->rules == NULL && (is_served || o->credentials != NULL))
+    if (o->rules == NULL && !o->has_cluster_rules && (is_served || o->credentials != NULL))
         fl_warn("daemon",
                 "no access rules in these settings: unless the cluster already has rules, %s; see "
                 "\"rules\" in docs/operations/security.md",
@@ -363,7 +363,7 @@ void fl_settings_warn(const struct fl_settings *settings)
         fl_warn("daemon",
                 "no TLS on the peer port: anyone on the network can act as a node and "
                 "bypass the access rules; see \"tls_cert\" in docs/operations/security.md");
-    else if (o->tls_cert == NULL && o->credentials != NULL && is_served)
+    else if (o->tls_cert == NULL && (o->credentials != NULL || o->has_cluster_rules) && is_served)
         fl_warn("daemon", "no TLS: clients send their credentials unencrypted; see \"tls_cert\" in "
                           "docs/operations/security.md");
 }
@@ -383,9 +383,13 @@ static void print_trusted(const char *whom, struct fl_tls *tls)
 void fl_settings_print(const struct fl_settings *settings)
 {
     fl_options_print(&settings->options);
-    printf("\naccess: %zu rules (serial %llu), %zu credentials\n", fl_rules_count(settings->rules),
-           (unsigned long long)fl_rules_serial(settings->rules),
-           fl_credentials_count(settings->credentials));
+    if (settings->options.has_cluster_rules)
+        printf("\naccess: the cluster's access document\n");
+    else
+        printf("\naccess: %zu rules (serial %llu), %zu credentials\n",
+               fl_rules_count(settings->rules),
+               (unsigned long long)fl_rules_serial(settings->rules),
+               fl_credentials_count(settings->credentials));
     print_trusted("clients", settings->tls_clients);
     print_trusted("nodes", settings->tls_peers);
     if (settings->options.redis != NULL)

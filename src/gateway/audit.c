@@ -141,6 +141,19 @@ void fl_audit_refusal(struct fl_audit *audit, uint64_t now_ms, const struct fl_c
     end(audit, &line);
 }
 
+void fl_audit_access(const struct fl_audit *audit, const struct fl_push *change, bool is_added,
+                     struct fl_str line)
+{
+    struct fl_buf out = FL_BUF_INIT;
+
+    fl_buf_printf(&out, "what=AccessChange");
+    put_text(&out, "who", change->access.author);
+    put_text(&out, "from", change->access.address);
+    fl_buf_printf(&out, " serial=%llu", (unsigned long long)change->access.serial);
+    put_text(&out, is_added ? "added" : "removed", line);
+    end(audit, &out);
+}
+
 void fl_audit_rules(const struct fl_audit *audit, uint64_t serial, const char *outcome)
 {
     struct fl_buf line = FL_BUF_INIT;

@@ -35,6 +35,9 @@ void fl_audit_refusal(struct fl_audit *audit, uint64_t now_ms, const struct fl_c
                       const char *what, const struct fl_rpc_status *error);
 /* Logs how many refusals of the last second were not logged. */
 void fl_audit_tick(struct fl_audit *audit, uint64_t now_ms);
+/* A change of the access document has added or removed this line. */
+void fl_audit_access(const struct fl_audit *audit, const struct fl_push *change, bool is_added,
+                     struct fl_str line);
 /* This process sent its access rules to the cluster. */
 void fl_audit_rules(const struct fl_audit *audit, uint64_t serial, const char *outcome);
 

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include <openssl/crypto.h>
+
 #include "base/alloc.h"
 #include "base/clock.h"
 #include "gateway/internal.h"
@@ -30,6 +32,17 @@ static struct fl_str secret_of(struct fl_str authorization)
     return (struct fl_str){authorization.data + len, authorization.len - len};
 }
 
+static bool identify_operator(const struct fl_gateway *gateway, struct fl_str secret,
+                              struct fl_caller *caller, struct fl_outcome *outcome)
+{
+    caller->identity = FL_OPERATOR;
+    if (secret.len == strlen(gateway->operator_secret) &&
+        CRYPTO_memcmp(secret.data, gateway->operator_secret, secret.len) == 0)
+        return true;
+    fl_outcome_set(outcome, FL_REASON_CREDENTIAL_UNKNOWN);
+    return false;
+}
+
 bool fl_gateway_identify(struct fl_gateway *gateway, const char *peer, const char *certificate,
                          struct fl_str authorization, struct fl_caller *ret_caller,
                          struct fl_outcome *outcome)
@@ -39,10 +52,15 @@ bool fl_gateway_identify(struct fl_gateway *gateway, const char *peer, const cha
     *ret_caller = (struct fl_caller){.peer = peer, .identity = fl_str_from(certificate)};
     if (fl_client_name_fault(ret_caller->identity) != NULL)
         ret_caller->identity.len = 0; /* access rules cannot contain it */
+    if (gateway->operator_secret != NULL)
+        return identify_operator(gateway, secret_of(authorization), ret_caller, outcome);
+    ret_caller->has_sent_secret = authorization.len != 0;
     if (authorization.len == 0 || fl_gateway__ignores_credentials(gateway))
         return true;
     fl_credential_digest(secret_of(authorization), ret_caller->digest);
     credential = find_credential(gateway, ret_caller);
+    if (credential == NULL && !fl_gateway__knows_all_secrets(gateway, outcome))
+        return false;
     if (credential == NULL) {
         gateway->n_unknown_credentials++;
         fl_outcome_set(outcome, FL_REASON_CREDENTIAL_UNKNOWN);
@@ -80,6 +98,13 @@ bool fl_gateway_has_valid_credential(const struct fl_gateway *gateway,
     return credential != NULL && fl_wall_ms() < credential->expires_ms;
 }
 
+static bool refuse_operator(struct fl_outcome *outcome)
+{
+    fl_outcome_set_text(outcome, FL_REASON_PERMISSION_DENIED,
+                        "this gateway serves only the calls about the access document");
+    return false;
+}
+
 bool fl_gateway__check_credential(const struct fl_gateway *gateway, const struct fl_caller *caller,
                                   enum fl_request_type type, struct fl_outcome *outcome)
 {
@@ -87,6 +112,8 @@ bool fl_gateway__check_credential(const struct fl_gateway *gateway, const struct
     bool keeps = fl_call_has(type, FL_CALL_KEEPS);
     uint64_t now_ms;
 
+    if (fl_is_operator(caller->identity))
+        return fl_call_has(type, FL_CALL_ON_ACCESS) || refuse_operator(outcome);
     if (!keeps && !fl_gateway__check_ready(gateway, outcome))
         return false;
     if (!caller->has_credential || fl_gateway__ignores_credentials(gateway))
@@ -97,9 +124,13 @@ bool fl_gateway__check_credential(const struct fl_gateway *gateway, const struct
         return false;
     }
     now_ms = fl_wall_ms();
-    if (now_ms < credential->expires_ms ||
-        (keeps && now_ms - credential->expires_ms < FL_CREDENTIAL_GRACE_MS))
-        return true;
-    fl_outcome_set(outcome, FL_REASON_CREDENTIAL_EXPIRED);
-    return false;
+    if (now_ms >= credential->expires_ms &&
+        (!keeps || now_ms - credential->expires_ms >= FL_CREDENTIAL_GRACE_MS)) {
+        fl_outcome_set(outcome, FL_REASON_CREDENTIAL_EXPIRED);
+        return false;
+    }
+    if (gateway->document.meter != NULL && caller->peer != NULL)
+        fl_team_meter_used(gateway->document.meter, fl_loop_now_ms(gateway->loop), credential->item,
+                           caller->peer);
+    return true;
 }

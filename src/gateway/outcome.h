@@ -88,6 +88,8 @@
       "the name is moving to another cluster: retry the same request shortly")                     \
     X(OLD_PLACEMENT, FAILED_PRECONDITION,                                                          \
       "the placement table has changed since you read it: read it again, and repeat your edit")    \
+    X(OLD_ACCESS, FAILED_PRECONDITION,                                                             \
+      "the access document has changed since you read it: read it again, and repeat your edit")    \
     X(OTHER_PLACEMENT, FAILED_PRECONDITION,                                                        \
       "this cluster is not listed in the placement table, or belongs to another Fencelock "        \
       "service. If you have just restored this cluster, run `fencelock placement replace`")        \

@@ -62,6 +62,11 @@ void fl_rates_configure(struct fl_rates *rates, const struct fl_rates_config *co
     rates->config.identities = rates->identities;
 }
 
+const struct fl_rates_config *fl_rates_config(const struct fl_rates *rates)
+{
+    return &rates->config;
+}
+
 static void bucket_free(struct fl_rates *rates, struct bucket *bucket)
 {
     fl_map_remove(&rates->buckets, bucket->hash, bucket);
@@ -131,7 +136,15 @@ uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kin
                        struct fl_str who, unsigned n, struct fl_charge *charge)
 {
     const struct fl_identity_rate *own = kind == FL_RATE_IDENTITY ? own_rate(rates, who) : NULL;
-    int64_t rate = own != NULL ? own->per_s : rates->config.per_s[kind];
+
+    return fl_rates_take_at(rates, now_ms, kind, who,
+                            own != NULL ? own->per_s : rates->config.per_s[kind], n, charge);
+}
+
+uint32_t fl_rates_take_at(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
+                          struct fl_str who, uint32_t per_s, unsigned n, struct fl_charge *charge)
+{
+    int64_t rate = per_s;
     int64_t full = rate * 1000 * FL_RATES_BURST_S;
     struct bucket *bucket;
     uint64_t passed_ms;

@@ -53,6 +53,7 @@ const struct fl_identity_rate *fl_identity_rate_find(const struct fl_identity_ra
 struct fl_rates *fl_rates_new(const struct fl_rates_config *config, const uint64_t hash_key[2]);
 /* Applies to new requests; buckets keep their content, up to the new burst. */
 void fl_rates_configure(struct fl_rates *rates, const struct fl_rates_config *config);
+const struct fl_rates_config *fl_rates_config(const struct fl_rates *rates);
 void fl_rates_free(struct fl_rates *rates);
 
 bool fl_rates_are_on(const struct fl_rates *rates, enum fl_rate_kind kind);
@@ -62,6 +63,9 @@ enum fl_rate_kind fl_rates_kind_of(const struct fl_rates *rates, struct fl_str i
  * time in ms. Needs room for one, and may overdraw: a set can be larger than the burst. */
 uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
                        struct fl_str who, unsigned n, struct fl_charge *charge);
+/* The same with a rate from the access document instead of the configured one. */
+uint32_t fl_rates_take_at(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
+                          struct fl_str who, uint32_t per_s, unsigned n, struct fl_charge *charge);
 /* Returns all of the charge to its buckets, and empties it. */
 void fl_rates_refund(struct fl_rates *rates, struct fl_charge *charge);
 /* Empties the charge, which then stays counted. */

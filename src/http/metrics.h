@@ -1,5 +1,6 @@
 /* Metrics of gateway and node, for Prometheus and for the dashboard. The number of series is
- * bounded: clients choose only the label values in lists of at most twenty lock names. */
+ * bounded by the settings and the access document: clients choose only the label values in lists of
+ * at most twenty lock names. */
 #ifndef FL_HTTP_METRICS_H
 #define FL_HTTP_METRICS_H
 

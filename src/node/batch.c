@@ -26,6 +26,7 @@ static void batch_clear(struct batch *batch)
         if (batch->owners[i] != NULL)
             batch->owners[i]->batch = NULL;
     }
+    fl_map_deinit(&batch->shares);
     fl_arena_deinit(&batch->texts);
     batch->n = batch->bytes = 0;
     batch->index = 0;
@@ -87,17 +88,34 @@ static void reserve_command(struct batch *batch)
 static size_t size_of(const struct fl_command *command)
 {
     return COMMAND_BYTES_MAX + command->name.len + command->client.len + command->owner.len +
-           command->rules.len + command->placement.len + command->actor.len + command->reason.len +
-           command->terms.value.len + command->terms.also.len + command->redis.len;
+           command->rules.len + command->items.len + command->placement.len + command->actor.len +
+           command->reason.len + command->terms.value.len + command->terms.also.len +
+           command->redis.len;
+}
+
+bool fl_node__batch_has_reserve(const struct fl_node *node, const struct batch *batch,
+                                const struct fl_command *command)
+{
+    uint32_t max = node->config.batch_commands_max;
+
+    return batch->n < max + max / 2 &&
+           batch->bytes + size_of(command) <= BATCH_BYTES_MAX + BATCH_BYTES_MAX / 2;
 }
 
 void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
                         struct pending *owner)
 {
-    struct batch *batch = open_batch(node, size_of(command));
+    fl_node__batch_add_to(node, NULL, command, owner);
+}
+
+void fl_node__batch_add_to(struct fl_node *node, struct batch *batch,
+                           const struct fl_command *command, struct pending *owner)
+{
     struct fl_command *copy;
     const char *why;
 
+    if (batch == NULL)
+        batch = open_batch(node, size_of(command));
     /* The command of a request has just passed this check. */
     FL_REQUIRE(owner != NULL || fl_command_fault(command, &why) == NULL);
     FL_ASSERT(node->is_leader && batch != node->in_flight);
@@ -109,6 +127,7 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
     copy->client = copy_text(batch, command->client);
     copy->owner = copy_text(batch, command->owner);
     copy->rules = copy_text(batch, command->rules);
+    copy->items = copy_text(batch, command->items);
     copy->placement = copy_text(batch, command->placement);
     copy->redis = copy_text(batch, command->redis);
     copy->actor = copy_text(batch, command->actor);
@@ -119,6 +138,8 @@ void fl_node__batch_add(struct fl_node *node, const struct fl_command *command,
     if (owner != NULL) {
         owner->batch = batch;
         owner->slot = (uint32_t)batch->n;
+    } else {
+        fl_node__share_of_leader(node, batch, command->session);
     }
     batch->hands_over = batch->hands_over || fl_machine_hands_over(node->machine, command);
     batch->n++;
@@ -129,14 +150,36 @@ uint16_t fl_node__level(const struct fl_node *node)
 {
     uint16_t applied = fl_machine_level(node->machine);
 
-    return node->level > applied ? node->level : applied;
+    return applied > FL_FORMAT_LEVEL_MIN ? applied : FL_FORMAT_LEVEL_MIN;
+}
+
+static bool batch_has(const struct batch *batch, enum fl_command_type type)
+{
+    for (size_t i = 0; i < batch->n; i++)
+        if (batch->commands[i].type == type)
+            return true;
+    return false;
+}
+
+bool fl_node__batches_have(const struct fl_node *node, enum fl_command_type type)
+{
+    FL_LIST_EACH(at, &node->batches)
+    {
+        if (batch_has(FL_CONTAINER_OF(at, struct batch, in_node), type))
+            return true;
+    }
+    return false;
 }
 
 /* Encodes the batch with the present time into node->entry. */
 static void write_entry(struct fl_node *node, const struct batch *batch)
 {
+    uint16_t level = fl_node__level(node);
+
+    if (level < FL_ACCESS_LEVEL && batch_has(batch, FL_CMD_SET_ACCESS))
+        level = FL_ACCESS_LEVEL;
     fl_buf_clear(&node->entry);
-    fl_batch_begin(&node->entry, fl_node__level(node), fl_node__log_now(node));
+    fl_batch_begin(&node->entry, level, fl_node__log_now(node));
     for (size_t i = 0; i < batch->n; i++)
         fl_batch_add(&node->entry, &batch->commands[i]);
 }

@@ -1,9 +1,11 @@
 node_sources = files(
+    'access.c',
     'acquire_times.c',
     'backups.c',
     'batch.c',
     'busy_clients.c',
     'details.c',
+    'fair_share.c',
     'fast.c',
     'first_entry.c',
     'gateway_files.c',
@@ -27,6 +29,8 @@ node_sources = files(
     'replies.c',
     'requests.c',
     'rounds.c',
+    'settings_reports.c',
+    'teams.c',
     'tenure.c',
     'watch.c',
 )

@@ -292,16 +292,22 @@ static unsigned add_rates(const struct fl_top *top, struct fl_figures_name *name
     return n;
 }
 
-struct fl_figures *fl_meter_figures(const struct fl_meter *meter, struct fl_str status)
+struct fl_figures *fl_meter_figures(const struct fl_meter *meter, struct fl_str status,
+                                    struct fl_str teams)
 {
     const struct fl_figures *sums = &meter->sums;
     size_t prefixes_size = sums->n_prefixes * sizeof *sums->prefixes;
-    struct fl_figures *figures = fl_xalloc(sizeof *figures + prefixes_size + status.len);
+    struct fl_figures *figures =
+        fl_xalloc(sizeof *figures + prefixes_size + status.len + teams.len);
 
     *figures = *sums;
     figures->prefixes = memcpy(figures + 1, sums->prefixes, prefixes_size);
     figures->status = memcpy(figures->prefixes + sums->n_prefixes, status.data, status.len);
     figures->status_len = status.len;
+    figures->teams = figures->status + status.len;
+    figures->teams_len = teams.len;
+    if (teams.len != 0)
+        memcpy(figures->teams, teams.data, teams.len);
     figures->n_busiest = add_rates(meter->busiest, figures->busiest, 0);
     figures->n_contended =
         add_rates(meter->contended, figures->contended, list_queues(meter, figures->contended));

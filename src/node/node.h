@@ -35,7 +35,9 @@
  *   N12 One Redis setting counts: at first that of the oldest gateway that has one. Another follows
  *       only when no gateway has had it for 10 s, and for the TTL of each marked session.
  *       While one counts, no strict lock replaces a fast one. The leader ends those that did,
- *       as an operator would. */
+ *       as an operator would.
+ *   N13 An identity that sends little passes the queue of entries, but never its own earlier
+ *       commands, nor those of the leader about its session (fair_share.c). */
 #ifndef FL_NODE_NODE_H
 #define FL_NODE_NODE_H
 
@@ -138,7 +140,7 @@ void fl_node_link_up(struct fl_node *node, uint64_t now_ms, uint64_t link);
 void fl_node_link_down(struct fl_node *node, uint64_t now_ms, uint64_t link);
 
 /* One message of a link, without the frame's type byte. FL_E_MALFORMED: the driver closes the link.
- * FL_E_VERSION: the link's gateway is too old, so the message was ignored. A call of a later
+ * FL_E_VERSION: the link's gateway is too old, so the message had no effect. A call of a later
  * release is refused. In both cases, the link stays open. */
 int fl_node_request(struct fl_node *node, uint64_t now_ms, uint64_t link, const void *data,
                     size_t len);
@@ -169,14 +171,17 @@ void fl_node_take_machine(struct fl_node *node, uint64_t now_ms, struct fl_machi
 
 /* The node's status: a packed StatusResponse with one node, in the arena. */
 struct fl_str fl_node_status(const struct fl_node *node, struct fl_arena *arena);
+/* For the metrics of a leader: a packed ListTeamsResponse, or nothing. Borrowed until the next
+ * call. */
+struct fl_str fl_node_teams(struct fl_node *node);
 /* The members as of log entry `index`, "ID=ADDRESS,...", for gateways. Copied. */
 void fl_node_set_members(struct fl_node *node, uint64_t index, struct fl_str members);
 /* The ID of this cluster, once it is known. */
 void fl_node_set_instance(struct fl_node *node, uint64_t instance);
 /* Prefixes of names that allow only strict locks, "PREFIX,...", for gateways. Copied. */
 void fl_node_set_strict_prefixes(struct fl_node *node, struct fl_str prefixes);
-/* The newest format level that all members support (core/command.h). A leader does not write a
- * higher one, unless the log already contains it. */
+/* The newest format level that all members support (core/command.h). A leader refuses a command
+ * that would begin a higher one. */
 void fl_node_set_level(struct fl_node *node, uint16_t level);
 /* Copied. Applies to new requests: a client above a new quota keeps its locks, but gets no more. */
 void fl_node_set_quotas(struct fl_node *node, const struct fl_quotas *quotas);

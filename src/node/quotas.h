@@ -26,9 +26,6 @@ struct fl_quotas {
 };
 
 enum fl_quota_kind {
-    FL_QUOTA_CLIENT_SESSIONS,
-    FL_QUOTA_CLIENT_HOLDS,
-    FL_QUOTA_CLIENT_WAITS,
     FL_QUOTA_NAME_WAITS,
     FL_QUOTA_PREFIX_HOLDS,
     FL_QUOTA_PREFIX_WAITS,
@@ -44,8 +41,13 @@ struct fl_quota_refusal {
  * prefix. */
 bool fl_quota_is_full(enum fl_quota_kind kind, uint64_t used, uint32_t max, const char *prefix,
                       struct fl_quota_refusal *ret_refusal);
-/* Whether any quota is set. */
-bool fl_quotas_are_on(const struct fl_quotas *quotas);
+/* The same for the sessions, holds, waits or watches of a client. The access document has these
+ * quotas. If `access` is NULL, the options have them. */
+bool fl_quota_of_client_is_full(const struct fl_quotas *quotas, const struct fl_access *access,
+                                struct fl_user client, enum fl_team_limit limit, uint64_t used,
+                                struct fl_quota_refusal *ret_refusal);
+/* Whether any quota on sessions or locks is set. */
+bool fl_quotas_are_on(const struct fl_quotas *quotas, const struct fl_access *access);
 /* Begins a search for the rows of `prefixes` that apply to a name. */
 struct fl_prefix_search fl_quotas_search(const struct fl_quotas *quotas, struct fl_str name);
 

@@ -47,6 +47,7 @@ enum fl_call_trait {
     FL_CALL_AT_HOME = 32,     /* refused if another cluster grants the name. Not ACQUIRE: there the
                                * state machine decides, at one point of the log */
     FL_CALL_IS_LARGE = 64,    /* its message can have as many bytes as a placement table */
+    FL_CALL_ON_ACCESS = 128,  /* about the access document: also for FL_OPERATOR */
 };
 
 struct fl_call {
@@ -68,6 +69,10 @@ static inline bool fl_call_has(enum fl_request_type type, enum fl_call_trait tra
 {
     return (fl_calls[type].traits & trait) != 0;
 }
+/* Both the gateway and the leader refuse a SetAccess with these. */
+#define FL_ACCESS_NEEDS_ALL "changing the access document needs the rule \"all *\""
+#define FL_ACCESS_EXISTS    "is not needed: the cluster already has an access document"
+
 /* 0: no call has this path. */
 enum fl_request_type fl_call_find(const char *path);
 

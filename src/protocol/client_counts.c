@@ -22,6 +22,7 @@ const char *fl_limit_text(enum fl_limit limit)
         [FL_LIMIT_NAME_WAITS] = "name_waits",
         [FL_LIMIT_PREFIX_HOLDS] = "prefix_holds",
         [FL_LIMIT_PREFIX_WAITS] = "prefix_waits",
+        [FL_LIMIT_CLIENT_WATCHES] = "client_watches",
     };
 
     return texts[limit];

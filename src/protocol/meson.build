@@ -8,6 +8,7 @@ protocol_sources = files(
     'loss_verdict.c',
     'message.c',
     'page.c',
+    'settings_report.c',
     'unapplied.c',
     'wire.c',
 )

@@ -17,6 +17,7 @@
 #include "recovery/convert/convert.h"
 #include "recovery/durability.h"
 #include "recovery/piped.h"
+#include "recovery/restore_access.h"
 #include "recovery/succession.h"
 #include "store/backup.h"
 #include "store/store_files.h"
@@ -169,6 +170,8 @@ int fl_recovery_check_restore(struct fl_restore restore, char *const *argv)
         return fail(fault.text);
     r = fl_restore_check(&restore, &source, &fault);
     if (r == FL_OK)
+        r = fl_restore_access(&restore, &source, fault.text);
+    if (r == FL_OK)
         r = fl_restore_wait_ms(&restore, &source, fault.text);
     if (r >= 0)
         r = fl_restore_prepare(&restore, &source, fault.text);
@@ -190,6 +193,8 @@ int fl_recovery_restore(struct fl_restore restore, struct fl_prober *prober, cha
     r = fl_succession_check(&restore, &source, &fl_probe_ops, prober, &fault);
     if (r == FL_OK)
         r = fl_restore_check(&restore, &source, &fault);
+    if (r == FL_OK)
+        r = fl_restore_access(&restore, &source, fault.text);
     if (r == FL_OK)
         r = fl_succession_outwait(&restore, &source, &fl_probe_ops, prober, &fault);
     if (r == FL_OK)

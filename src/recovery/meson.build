@@ -7,6 +7,7 @@ recovery_sources = files(
     'piped.c',
     'probe.c',
     'restore.c',
+    'restore_access.c',
     'restore_state.c',
     'succession.c',
     'survivor.c',
@@ -20,9 +21,9 @@ recovery_sources = files(
 )
 recovery_lib = static_library('fencelock-recovery', recovery_sources,
     include_directories: src_inc,
-    dependencies: [raft_dep, rpc_client_dep],
+    dependencies: [raft_dep, access_dep, rpc_client_dep],
     pic: true)
 recovery_dep = declare_dependency(
     link_with: recovery_lib,
     include_directories: src_inc,
-    dependencies: [raft_dep, rpc_client_dep])
+    dependencies: [raft_dep, access_dep, rpc_client_dep])

@@ -183,14 +183,27 @@ static void apply(struct entries *entries, const struct fl_buf *batch)
                                 batch->len, ignore_effect, NULL) == FL_OK);
 }
 
-static void apply_one(struct entries *entries, const struct fl_command *command)
+static void apply_at_level(struct entries *entries, uint16_t level,
+                           const struct fl_command *command)
 {
     struct fl_buf batch = FL_BUF_INIT;
 
-    fl_batch_begin(&batch, fl_machine_level(entries->machine), fl_machine_now_ms(entries->machine));
+    fl_batch_begin(&batch, level, fl_machine_now_ms(entries->machine));
     fl_batch_add(&batch, command);
     apply(entries, &batch);
     fl_buf_deinit(&batch);
+}
+
+static void apply_one(struct entries *entries, const struct fl_command *command)
+{
+    apply_at_level(entries, fl_machine_level(entries->machine), command);
+}
+
+void fl_restore_amend(struct fl_restore_source *source, uint16_t level,
+                      const struct fl_command *command)
+{
+    apply_at_level(&(struct entries){source->machine, source->index++, source->term}, level,
+                   command);
 }
 
 /* With a table, `placement replace` waits for the old leases, and learns their limit from the
@@ -199,9 +212,9 @@ static void record_lease_max(const struct fl_restore *restore, struct fl_restore
 {
     if (fl_machine_placement(source->machine) != NULL &&
         restore->lease_max_ms > fl_machine_lease_max_ms(source->machine))
-        apply_one(&(struct entries){source->machine, source->index, source->term},
-                  &(struct fl_command){.type = FL_CMD_SET_LEASE_MAX,
-                                       .terms.lease_ms = restore->lease_max_ms});
+        fl_restore_amend(source, fl_machine_level(source->machine),
+                         &(struct fl_command){.type = FL_CMD_SET_LEASE_MAX,
+                                              .terms.lease_ms = restore->lease_max_ms});
 }
 
 /* Other clusters may grant some of its names by now. So it grants none until `fencelock placement

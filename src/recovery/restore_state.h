@@ -21,6 +21,7 @@ struct fl_restore {
     const char *address;                /* the address of its peer port for other nodes */
     const struct fl_member_peer *peers; /* the --peer options */
     unsigned n_peers;
+    const char *access;   /* --access; NULL: not given */
     uint64_t token_floor; /* --min-token; 0: none */
     uint64_t now_ms;      /* wall clock */
     struct fl_old_ttl old_ttl;
@@ -54,6 +55,10 @@ int fl_restore_floor(const struct fl_restore *restore, const struct fl_machine *
 /* fl_old_ttl_wait_ms() for this restore. `text` has 512 bytes. */
 int fl_restore_wait_ms(const struct fl_restore *restore, const struct fl_restore_source *source,
                        char *text);
+
+/* Applies one more entry to the source, with this command. */
+void fl_restore_amend(struct fl_restore_source *source, uint16_t level,
+                      const struct fl_command *command);
 
 /* Turns the machine and the term of `source` into those of the new cluster, or refuses. */
 int fl_restore_prepare(const struct fl_restore *restore, struct fl_restore_source *source,

@@ -12,6 +12,7 @@ fuzz_harnesses = {
     'client_channel': [[rpc_dep], files('wires.c')],
     'client_session': [[client_threads_dep, rpc_dep], files('messages.c')],
     'credentials': [[gateway_dep], []],
+    'document': [[access_dep], []],
     'grpc': [[http_dep], fuzz_service],
     'http': [[http_dep], fuzz_service],
     'links': [[http_dep], fuzz_service + files('../unit/protocol/message_samples.c')],

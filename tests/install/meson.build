@@ -37,7 +37,7 @@ test('kubernetes_jobs', python,
 test('kubernetes', python,
     args: [files('kubernetes/procedures.py')],
     env: rig_environment,
-    depends: [fencelock_tool, fencelockd, fencelockd_next],
+    depends: [fencelock_tool, fencelockd, fencelockd_previous],
     suite: ['install', 'long'], protocol: 'exitcode', timeout: 6000,
     is_parallel: false) # with a sixth of a core, Helm and the API server stall the nodes
 test('kubernetes_failures', python,

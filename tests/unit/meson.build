@@ -18,10 +18,9 @@ unit_tests = [
     ['placement', ['placement'], [], [placement_dep]],
     ['core', ['core_bounds'], ['../../bench/core_rig.c'], [core_dep]],
     ['protocol', ['node_message'], ['protocol/message_samples.c'], [protocol_dep]],
-    ['node', ['node_answers', 'node_backups', 'node_first_entry', 'node_history', 'node_meter', 'node_pace', 'node_watch'], ['node/node_rig.c'], [node_dep]],
+    ['node', ['node_answers', 'node_backups', 'node_first_entry', 'node_history', 'node_level', 'node_meter', 'node_pace', 'node_shares', 'node_watch'], ['node/node_rig.c'], [node_dep]],
     ['node', ['node_losses'], ['node/node_rig.c'], [node_dep, gateway_dep]],
     ['node', ['node_tenure'], [], [node_dep]],
-    ['node', ['node_level'], ['node/node_rig.c', '../cluster/raft/next_level.c'], [node_dep]], # core/level.c of the next release
     ['net', ['net_budget', 'net_framed'], [], [net_dep, threads]],
     ['net', ['net_clocks'], ['../../src/client/link/clock.c'], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=clock_gettime')]],
     ['net', ['net_conn'], ['net/stepped_loop.c'], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms')]],

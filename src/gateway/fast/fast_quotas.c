@@ -63,7 +63,7 @@ static void add_usage_to_all(const struct fast_session *session, struct fl_str n
     struct fl_user user;
     enum usage_kind usage_kind;
 
-    if (!fl_quotas_are_on(&all->quotas) || (held == 0 && queued == 0))
+    if (!fl_quotas_are_on(&all->quotas, all->access) || (held == 0 && queued == 0))
         return;
     user = user_of(session, &usage_kind);
     add_usage(all, usage_kind, user.name, held, queued);
@@ -109,10 +109,9 @@ static bool is_client_full(const struct fast_session *session, bool is_queued,
     struct fl_user user = user_of(session, &usage_kind);
     struct usage usage = usage_of(session->all, usage_kind, user.name);
 
-    return is_queued ? fl_quota_is_full(FL_QUOTA_CLIENT_WAITS, usage.queued, quotas->client_waits,
-                                        NULL, ret_refusal)
-                     : fl_quota_is_full(FL_QUOTA_CLIENT_HOLDS, usage.held, quotas->client_holds,
-                                        NULL, ret_refusal);
+    return fl_quota_of_client_is_full(quotas, session->all->access, user,
+                                      is_queued ? FL_TEAM_WAITS : FL_TEAM_HOLDS,
+                                      is_queued ? usage.queued : usage.held, ret_refusal);
 }
 
 bool fl_fast__is_over_quota(const struct fast_session *session, const char *name, bool is_queued,
@@ -122,7 +121,7 @@ bool fl_fast__is_over_quota(const struct fast_session *session, const char *name
     struct fl_prefix_search search = fl_quotas_search(quotas, fl_str_from(name));
     uint64_t waits;
 
-    if (!fl_quotas_are_on(quotas))
+    if (!fl_quotas_are_on(quotas, session->all->access))
         return false;
     waits = usage_of(session->all, OF_NAME, fl_str_from(name)).queued;
     if (is_queued &&
@@ -161,4 +160,16 @@ void fl_fast_sessions_set_quotas(struct fl_fast_sessions *all, const struct fl_q
     add_all_shares(all, -1);
     all->quotas = *quotas;
     add_all_shares(all, 1);
+}
+
+void fl_fast_sessions_set_access(struct fl_fast_sessions *all, const struct fl_access *access)
+{
+    bool counts_again =
+        fl_quotas_are_on(&all->quotas, access) != fl_quotas_are_on(&all->quotas, all->access);
+
+    if (counts_again)
+        add_all_shares(all, -1);
+    all->access = access;
+    if (counts_again)
+        add_all_shares(all, 1);
 }

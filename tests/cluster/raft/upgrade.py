@@ -1,5 +1,5 @@
-"""Two releases in one cluster: this one, and one that knows a format level more (fencelockd-next). The new level is
-written only when all nodes know it, and an old node that meets it says so and ends."""
+"""Two releases in one cluster: this one, and one that knows a format level less (fencelockd-previous). The new level
+begins with the import, which needs all nodes to know it. An old node that meets it says so and ends."""
 import json
 import os
 import re
@@ -10,9 +10,9 @@ from pathlib import Path
 from rig import BIN, BUILD, ROOT, Bed, wait_for
 from rig.sessions import Session
 
-OLD = os.path.join(BIN, "fencelockd")
+OLD = f"{BUILD}/tests/cluster/fencelockd-previous"
 LEVEL = 6  # of OLD
-NEXT = f"{BUILD}/tests/cluster/fencelockd-next"
+NEXT = os.path.join(BIN, "fencelockd")
 
 
 def level_by_runbook(bed):
@@ -22,7 +22,11 @@ def level_by_runbook(bed):
 
 
 def times_announced(bed, level):
-    return sum(bed.log(i).count(f"all members support format level {level}") for i in bed.nodes)
+    return sum(bed.log(i).count(f"the cluster uses format level {level}") for i in bed.nodes)
+
+
+def begin_new_level(bed):
+    wait_for(lambda: bed.tool("access", "import", check=False).returncode == 0, "the leader to hear all nodes")
 
 
 class Upgrade(unittest.TestCase):
@@ -33,7 +37,9 @@ class Upgrade(unittest.TestCase):
         bed.start(i)
 
     def test_one_node_after_the_other_and_back_while_it_is_possible(self):
-        with Bed(nodes=3) as bed:
+        bed = Bed(nodes=3)
+        bed.programs = dict.fromkeys(bed.nodes, OLD)
+        with bed:
             session = Session(bed, ttl_ms=60000)
             held = session.acquire("held").token
             for i in (1, 2):
@@ -47,12 +53,17 @@ class Upgrade(unittest.TestCase):
                     wait_for(lambda: bed.leader() == leader, "the new release to lead")
                 self.assertTrue(session.acquire(f"led/by/{leader}/{bed.statuses(1)[1]['term']}").granted)
             bed.converged()
+            self.assertIn("upgrade", bed.tool("access", "import", ids=[1], code=64).stderr)
             self.assertEqual(bed.alive(), [1, 2, 3])
             self.assertEqual((level_by_runbook(bed), times_announced(bed, LEVEL)), (LEVEL, 1))
             self.swap(bed, 2, OLD)  # one may go back
             bed.converged()
             self.swap(bed, 2, NEXT)
             self.swap(bed, 3, NEXT)
+            wait_for(lambda: bed.tool("access", "import", "--dry-run", check=False).returncode == 0, "all nodes")
+            self.assertTrue(session.acquire("not/imported").granted)
+            self.assertEqual(level_by_runbook(bed), LEVEL)
+            begin_new_level(bed)
             wait_for(lambda: level_by_runbook(bed) == LEVEL + 1, "the new level")
             self.assertTrue(session.acquire("all/new").granted)
             bed.converged()
@@ -87,6 +98,7 @@ class Upgrade(unittest.TestCase):
         bed = Bed(nodes=3)
         bed.programs = dict.fromkeys(bed.nodes, NEXT)
         with bed:
+            begin_new_level(bed)
             wait_for(lambda: bed.lock(bed.leader()).GetFeatures().format_level == LEVEL + 1, "the new level")
             bed.lock(bed.leader()).create_session()
             victim, *others = sorted(bed.nodes, key=bed.leader().__eq__)

@@ -354,18 +354,17 @@ class Changes(Release):
         self.change(lambda: self.helm("rollback", "fencelock", "2"), restarts=(1, 2, 3))
 
     def test_a_rollback_is_refused_once_the_format_level_has_risen(self):
-        images["fencelock:next"] = copy_programs(BIN, plane.dir / "next")
-        shutil.copy(f"{BIN}/../tests/cluster/fencelockd-next", images["fencelock:next"] / "fencelockd")
+        images["fencelock:previous"] = copy_programs(BIN, plane.dir / "previous")
+        shutil.copy(f"{BIN}/../tests/cluster/fencelockd-previous", images["fencelock:previous"] / "fencelockd")
         self.create_secrets()
-        self.upgrade(accessSecret="access")  # the Jobs have no rights
+        self.upgrade(accessSecret="access", image="fencelock:previous")  # the Jobs have no rights
         self.hold()
-        self.upgrade("--no-hooks", image="fencelock:next")
-        self.delete_pods(3)
-        wait_for(lambda: len(self.kubelet.ready_nodes()) == 3, "one upgraded node")
-        self.change(lambda: self.upgrade(image="fencelock:new"), restarts=(3,))
-        self.change(lambda: self.upgrade(image="fencelock:next"), restarts=(1, 2, 3))
+        for image in "fencelock:new", "fencelock:previous", "fencelock:new":
+            self.change(lambda image=image: self.upgrade(image=image), restarts=(1, 2, 3))
+        as_ops = environment(**self.client | {"CREDENTIAL_FILE": self.dir / "ops"})
+        wait_for(lambda: tool("access", "import", env=as_ops, code=None).returncode == 0, "the import")
         reason = r"uses format level \d+, which this image cannot read"
-        self.refuse(reason, image="fencelock:new")
+        self.refuse(reason, image="fencelock:previous")
         self.assertRegex(self.change(lambda: self.helm("rollback", "fencelock", "1", code=1)), reason)
 
     def test_rules_without_tls_and_then_with_it(self):

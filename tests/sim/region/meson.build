@@ -88,7 +88,7 @@ test('fencelock_sim_twice', fencelock_sim, args: ['1', '--seeds', '2', '--twice'
 fencelock_sim_plain = executable('fencelock-sim-plain', fencelock_sim_sources, region_sources, region_others,
     seeded.process(core_sources, protocol_sources, node_sources, store_sources, engine_sources, gateway_pure, gateway_served, client_pure,
         rpc_pure, client_loop, src / 'client' / 'link' / 'direct.c', src / 'client' / 'link' / 'direct_check.c', member_sources, region_recovery, preserve_path_from: src),
-    descriptors,
+    access_sources, descriptors,
     c_args: [fencelock_sim_args, seeded_args],
     include_directories: public_inc,
     link_args: region_wraps,

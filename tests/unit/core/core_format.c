@@ -388,6 +388,25 @@ static struct fl_buf list_place_entry(void)
     return buf;
 }
 
+/* A default limit, and a team's secret and limit. */
+static struct fl_buf access_entry(void)
+{
+    static const char items[] = "\0\0\1\350\7"
+                                "\3ops\0400123456789abcdef0123456789abcdef\0\200\1"
+                                "\3ops\0\4\62";
+    struct fl_buf buf = FL_BUF_INIT;
+
+    fl_batch_begin(&buf, 7, 1100);
+    fl_batch_add(&buf, &(struct fl_command){.type = FL_CMD_SET_ACCESS,
+                                            .serial = 301,
+                                            .replaces = 300,
+                                            .rules = FL_STR("\37\0\3ops\0"),
+                                            .items = {items, sizeof items - 1},
+                                            .actor = FL_STR("ops"),
+                                            .reason = FL_STR("10.0.0.9:1")});
+    return buf;
+}
+
 static struct fl_buf snapshot_after(const struct fl_buf *entry)
 {
     struct fl_machine *m = rich_machine();
@@ -574,6 +593,17 @@ TEST(long_call_ids_match_their_golden_files_and_need_level_6)
 
     assert_golden(calls_entry(), "command-calls", "machine-snapshot-calls");
     entry.data[0] = 5;
+    assert_int_equal(fl_batch_decode(entry.data, entry.len, &batch), FL_E_VERSION);
+    fl_buf_deinit(&entry);
+}
+
+TEST(the_access_document_matches_its_golden_files)
+{
+    struct fl_buf entry = access_entry();
+    struct fl_batch batch;
+
+    assert_golden(access_entry(), "command-access", "machine-snapshot-access");
+    entry.data[0] = 6;
     assert_int_equal(fl_batch_decode(entry.data, entry.len, &batch), FL_E_VERSION);
     fl_buf_deinit(&entry);
 }
@@ -836,6 +866,7 @@ int main(int argc, char **argv)
 {
     if (argc == 2 && strcmp(argv[1], "--write") == 0) {
         write_goldens();
+        write_pair(access_entry(), "command-access", "machine-snapshot-access");
         write_pair(calls_entry(), "command-calls", "machine-snapshot-calls");
         write_pair(waits_entry(), "command-waits", "machine-snapshot-waits");
         write_pair(limits_entry(), "command-limits", "machine-snapshot-limits");

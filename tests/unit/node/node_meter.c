@@ -20,7 +20,7 @@ static void acquire(struct fl_meter *meter, const char *name, enum fl_answer ans
 
 static struct fl_figures *figures_of(const struct fl_meter *meter)
 {
-    return fl_meter_figures(meter, FL_STR(""));
+    return fl_meter_figures(meter, FL_STR(""), FL_STR(""));
 }
 
 TEST(a_lease_that_runs_out_is_no_expired_hold)

@@ -1,5 +1,0 @@
-/* The next release, as far as formats go: it knows one level more. Linked in place of
- * core/level.c. */
-#include "core/command.h"
-
-const uint16_t fl_format_level = 7;
