@@ -1,8 +1,8 @@
 # One page for each command, and one for the daemon, generated from --help. Meson needs the list of
 # pages; tests/install compares this list with the commands of the tool.
 man_pages = ['fencelock.1', 'fencelockd.8']
-foreach command : ['acquire', 'backup', 'bench', 'cert', 'convert', 'credential', 'describe', 'dev', 'end-session', 'extend', 'fence', 'force-release', 'history', 'holds', 'init', 'kubernetes', 'ls', 'node', 'placement', 'release', 'restore',
-    'run', 'sessions', 'status', 'test-node', 'top', 'transfer-leader', 'waits', 'watch']
+foreach command : ['access', 'acquire', 'backup', 'bench', 'cert', 'convert', 'credential', 'describe', 'dev', 'end-session', 'extend', 'fence', 'force-release', 'history', 'holds', 'init', 'kubernetes', 'ls', 'node', 'placement', 'release', 'restore',
+    'run', 'sessions', 'status', 'team', 'test-node', 'top', 'transfer-leader', 'waits', 'watch']
     man_pages += 'fencelock-' + command + '.1'
 endforeach
 man_dirs = []

@@ -42,7 +42,7 @@ extern const struct cli_command cli_run, cli_acquire, cli_extend, cli_release, c
     cli_history, cli_ls, cli_sessions, cli_waits, cli_holds, cli_status, cli_watch,
     cli_force_release, cli_end_session, cli_transfer_leader, cli_top, cli_bench, cli_dev,
     cli_test_node, cli_node, cli_backup, cli_restore, cli_convert, cli_init, cli_cert,
-    cli_credential, cli_placement, cli_fence, cli_kubernetes;
+    cli_credential, cli_team, cli_access, cli_placement, cli_fence, cli_kubernetes;
 
 /* Created by main(), which also frees the client. */
 struct cli_common {
@@ -50,7 +50,8 @@ struct cli_common {
     const char *endpoints; /* NULL: FENCELOCK_ENDPOINTS, or the default */
     uint32_t timeout_ms;
     bool json;
-    int exit_code; /* -1: continue; else the command returns this code */
+    bool ignores_client_conf; /* an option has chosen another way to the cluster */
+    int exit_code;            /* -1: continue; else the command returns this code */
     struct fl_client *client;
 };
 #define CLI_COMMON_INIT(command) {(command), .timeout_ms = 5000, .exit_code = -1}

@@ -348,7 +348,7 @@ bool cli_parse(struct cli_common *common, int argc, char **argv, const struct cl
     }
     if (common->exit_code == -1 && common->timeout_ms == 0)
         cli_usage_error(common, "--timeout must be greater than 0");
-    if (common->exit_code == -1 && !common->command->is_local)
+    if (common->exit_code == -1 && !common->command->is_local && !common->ignores_client_conf)
         read_settings(common);
     return common->exit_code == -1;
 }

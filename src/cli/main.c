@@ -19,6 +19,7 @@ static const struct group {
     {"Free a stuck lock", {&cli_force_release, &cli_end_session}},
     {"Develop and test", {&cli_dev, &cli_test_node, &cli_fence, &cli_bench}},
     {"Set up a cluster", {&cli_init, &cli_cert, &cli_credential}},
+    {"Give access", {&cli_team, &cli_access}},
     {"Operate a cluster",
      {&cli_status, &cli_top, &cli_node, &cli_transfer_leader, &cli_placement, &cli_kubernetes}},
     {"Back up and recover", {&cli_backup, &cli_restore, &cli_convert}},
@@ -43,7 +44,7 @@ static void print_help(FILE *to)
           "Environment:\n"
           "  FENCELOCK_ENDPOINTS        client addresses of the nodes, as HOST:PORT,...\n"
           "                             (default 127.0.0.1:3362)\n"
-          "  FENCELOCK_CREDENTIAL       your secret, from \"fencelock credential\"\n"
+          "  FENCELOCK_CREDENTIAL       your secret, from \"fencelock team add\"\n"
           "  FENCELOCK_CREDENTIAL_FILE  file that contains your secret\n"
           "  FENCELOCK_CA               turns on TLS. Set it to a file of CA certificates,\n"
           "                             or to \"system\" to use the system's CAs\n"
@@ -80,6 +81,7 @@ static const char *advice_for_unknown(const char *name)
         {"unlock",
          ": use \"fencelock release\", or \"fencelock force-release\" for a stuck holder"},
         {"list", ": use \"fencelock ls\""},
+        {"user role acl teams", ": use \"fencelock team\", as in \"fencelock team add payments\""},
         {"member members", ": use \"fencelock node\", as in \"fencelock node ls\""},
     };
 

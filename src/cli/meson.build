@@ -64,10 +64,18 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'show/top.c',
     'show/waits.c',
     'show/watch.c',
+    'teams/access.c',
+    'teams/change.c',
+    'teams/first_admin.c',
+    'teams/link.c',
+    'teams/secret.c',
+    'teams/team.c',
+    'teams/team_edits.c',
+    'teams/team_list.c',
 ),
     include_directories: [src_inc, public_inc],
-    dependencies: [placement_dep, base_dep, jansson, openssl])
+    dependencies: [access_dep, placement_dep, base_dep, jansson, openssl])
 cli_dep = declare_dependency(
     link_with: cli_lib,
     include_directories: [src_inc, public_inc],
-    dependencies: [placement_dep, base_dep, jansson, openssl])
+    dependencies: [access_dep, placement_dep, base_dep, jansson, openssl])

@@ -138,7 +138,7 @@ class Installed(unittest.TestCase):
     def test_what_the_headers_promise_is_exported_and_nothing_else(self):
         promised = set()
         folder = os.path.join(self.prefix, "include", "fencelock")
-        for header in [*os.listdir(folder), f"{ROOT}/include/fencelock/bindings.h"]:  # the packages' own calls
+        for header in [*os.listdir(folder), *(f"{ROOT}/include/fencelock/{own}.h" for own in ("bindings", "teams"))]:
             with open(os.path.join(folder, header)) as file:
                 promised |= set(re.findall(r"^FL_API\s[^(;]*?\b(fl_\w+)\(", file.read(), re.MULTILINE))
         library = os.path.join(self.libdir, "libfencelock.so")

@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "cli/cli.h"
+#include "cli/teams/first_admin.h"
 
 static bool asks_for_help(int argc, char **argv)
 {
@@ -72,6 +73,10 @@ const struct cli_command cli_restore = {
             "\n"
             "Options:\n"
             "  --config FILE              read the node's settings from this file\n"
+            "  --access FILE              the access document of the new cluster. Required if\n"
+            "                             the backup has secrets, which may have been removed\n"
+            "                             since. Instead of a file, \"no-secrets\" keeps only\n"
+            "                             the rights and limits, and \"backup\" keeps all\n"
             "  --min-token TOKEN          make sure that new fencing tokens are higher than\n"
             "                             TOKEN\n"
             "  --old-cluster-stopped      confirm that all old nodes are stopped. Use this if\n"
@@ -143,6 +148,8 @@ const struct cli_command cli_convert = {
 
 static int init(struct cli_common *common, int argc, char **argv)
 {
+    if (cli_wants_first_admin(argc, argv) && !asks_for_help(argc, argv))
+        return cli_init_with_admin(common, argc, argv);
     return run_daemon(common, "--init", argc, argv);
 }
 
@@ -150,7 +157,7 @@ const struct cli_command cli_init = {
     .name = "init",
     .summary = "create a new cluster",
     .help =
-        "Usage: fencelock init --config FILE\n"
+        "Usage: fencelock init --config FILE [--admin NAME]\n"
         "       fencelock init --peer ID=HOST:PORT... [OPTIONS]\n"
         "\n"
         "Creates a new cluster, and waits until it has a leader. First start all nodes\n"
@@ -163,11 +170,17 @@ const struct cli_command cli_init = {
         "\n"
         "Options:\n"
         "  --config FILE              read the peers from a node's configuration file\n"
+        "  --admin NAME               also create the access document, in which only NAME\n"
+        "                             has rights, and print only NAME's secret. You can\n"
+        "                             repeat the command until the document exists\n"
+        "  --no-secret                NAME has a client certificate instead of a secret\n"
+        "  --days N                   the secret expires after N days (default: never)\n"
         "  --min-token TOKEN          make sure that fencing tokens are higher than TOKEN\n"
         "\n"
         "All options of fencelockd are accepted: see \"fencelockd --help\".\n"
         "\n"
-        "Example:\n"
+        "Examples:\n"
+        "  fencelock init --config /etc/fencelock/fencelockd.conf --admin ops > ops.secret\n"
         "  fencelock init --peer 1=10.0.0.1:3363 --peer 2=10.0.0.2:3363 --peer 3=10.0.0.3:3363\n",
     .run = init,
 };

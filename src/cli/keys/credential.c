@@ -5,13 +5,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
-#include <openssl/sha.h>
-
+#include "access/document.h"
 #include "base/alloc.h"
 #include "base/error.h"
 #include "base/file.h"
@@ -19,41 +16,10 @@
 #include "cli/cli.h"
 #include "cli/private_file.h"
 #include "cli/sync.h"
+#include "cli/teams/secret.h"
 
-#define SECRET_BYTES 32
-/* So that people and secret scanners recognize the credential. */
-#define PREFIX "fencelock_"
-
-/* Enough for an identity of 128 escaped bytes. */
-#define LINE_BYTES 512
 /* The largest credentials file that a node reads. */
 #define FILE_BYTES_MAX (32u * 1024 * 1024)
-
-static void put_hex(char *out, const unsigned char *bytes, size_t n)
-{
-    for (size_t i = 0; i < n; i++)
-        sprintf(out + 2 * i, "%02x", bytes[i]);
-}
-
-static void write_line(const char *identity, const char *secret, uint64_t days,
-                       char line[LINE_BYTES])
-{
-    unsigned char digest[SHA256_DIGEST_LENGTH];
-    char hex[2 * SHA256_DIGEST_LENGTH + 1];
-    struct fl_buf word = FL_BUF_INIT;
-    time_t end = time(NULL) + (time_t)days * 86400;
-    size_t used;
-    struct tm utc;
-
-    SHA256((const unsigned char *)secret, strlen(secret), digest);
-    put_hex(hex, digest, sizeof digest);
-    fl_text_put_word(&word, fl_str_from(identity), false);
-    used = (size_t)snprintf(line, LINE_BYTES, "%.*s sha256:%s", (int)word.len, word.data, hex);
-    fl_buf_deinit(&word);
-    if (days != 0)
-        strftime(line + used, LINE_BYTES - used, " expires=%Y-%m-%dT%H:%M:%SZ",
-                 gmtime_r(&end, &utc));
-}
 
 /* Whether the file has lines, but no hash. Another line would ruin a secret or a rules file. */
 static bool is_other_file(const char *path)
@@ -98,35 +64,29 @@ static int add_line(int file, const char *line)
     return error;
 }
 
-/* Some file systems report a full disk only at a sync. Returns an errno, or 0. */
-static int sync_output(void)
-{
-    int error = fl_output_flush();
-
-    return error == 0 && fsync(STDOUT_FILENO) != 0 && errno != EINVAL ? errno : error;
-}
-
 /* `descriptor` is open for `file`, if there is one. */
 static int make(const struct cli_common *common, const char *identity, uint64_t days,
                 const char *file, int descriptor)
 {
-    unsigned char random[SECRET_BYTES];
-    char secret[sizeof PREFIX + 2 * SECRET_BYTES] = PREFIX, line[LINE_BYTES];
+    struct fl_buf text = FL_BUF_INIT;
+    struct cli_secret made;
+    const char *secret = made.text;
+    char line[512]; /* enough for an identity of 128 escaped bytes */
     int error;
 
-    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random)
-        return cli_error("cannot get random numbers: %s", strerror(errno));
-    put_hex(secret + sizeof PREFIX - 1, random, sizeof random);
-    write_line(identity, secret, days, line);
+    cli_secret_init(&made, identity, days);
+    fl_document_put_item(&text, &made.item);
+    snprintf(line, sizeof line, "%.*s", (int)text.len - 1, text.data);
+    fl_buf_deinit(&text);
     if (common->json)
         cli_print_json(json_pack("{s:s, s:s}", "credential", secret, "line", line));
     else if (file != NULL)
         puts(secret);
     else
         printf("Secret credential of %s:\n  %s\n"
-               "Line for the credentials file of every node and gateway:\n  %s\n",
+               "Line for the access document, or for each credentials file:\n  %s\n",
                identity, secret, line);
-    error = sync_output();
+    error = cli_secret_sync();
     if (error != 0)
         return cli_error(
             "cannot write the secret to standard output: %s. No credential was created",
@@ -144,28 +104,22 @@ static int credential(struct cli_common *common, int argc, char **argv)
     uint64_t days = 0;
     const struct cli_option options[] = {
         {"days", cli_u64, &days, 1, 36500}, {"add", cli_path, &file}, {0}};
-    struct fl_str identity;
     int descriptor;
 
     if (!cli_parse(common, argc, argv, options) ||
-        !cli_check_arguments(common, argc, argv, 1, "IDENTITY"))
+        !cli_check_arguments(common, argc, argv, 1, "IDENTITY") ||
+        !cli_check_identity(common, argv[optind]))
         return common->exit_code;
-    identity = fl_str_from(argv[optind]);
-    if (identity.len == 0 || identity.len > 128 || !fl_str_is_utf8(identity) ||
-        fl_str_has_control(identity))
-        return cli_usage_error(common, "IDENTITY must be 1 to 128 bytes of text");
-    if (fl_has_credential(identity.data))
-        return cli_usage_error(common, "IDENTITY must be a name such as payments, not a secret");
     if (file != NULL && is_other_file(file))
-        return cli_error("%s is not a credentials file: give --add the file that the nodes' option "
-                         "\"credentials\" names, or a new file",
+        return cli_error("%s is not a credentials file, or an access document with secrets: give "
+                         "--add such a file, or a new one",
                          file);
     if (cli_make_output_private() != 0)
         return CLI_EXIT_FAILED;
     descriptor = file != NULL ? open(file, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0644) : -1;
     if (file != NULL && (descriptor < 0 || !cli_sync_parent(file)))
         return cli_error("%s: %s", file, strerror(errno));
-    return make(common, identity.data, days, file, descriptor);
+    return make(common, argv[optind], days, file, descriptor);
 }
 
 const struct cli_command cli_credential = {
@@ -175,7 +129,8 @@ const struct cli_command cli_credential = {
             "\n"
             "Creates a credential, which is a secret that a client uses to authenticate as\n"
             "IDENTITY. The command prints the secret, and a line that contains its hash. Add\n"
-            "that line to the credentials file of every node and gateway.\n"
+            "that line to the file for \"fencelock access apply\". If you keep no such file,\n"
+            "use \"fencelock team add\" or \"fencelock team rotate\" instead.\n"
             "\n"
             "The secret is shown only once. Give it to the client in FENCELOCK_CREDENTIAL. Or\n"
             "save it in a file, and put the path in FENCELOCK_CREDENTIAL_FILE or in the\n"
@@ -187,14 +142,13 @@ const struct cli_command cli_credential = {
             "Options:\n"
             "  --days N                   let the credential expire after N days (default:\n"
             "                             never)\n"
-            "  --add FILE                 append the line to the credentials file FILE, and\n"
-            "                             print only the secret\n"
+            "  --add FILE                 append the line to FILE, and print only the secret\n"
             "  --json                     print the result as JSON\n"
             "  --help                     show this help\n"
             "\n"
             "Examples:\n"
             "  fencelock credential payments --days 90\n"
-            "  fencelock credential payments --add /etc/fencelock/credentials > payments.secret\n",
+            "  fencelock credential payments --add access > payments.secret\n",
     .run = credential,
     .is_local = true,
 };

@@ -7,14 +7,18 @@
 #define PAGE_SIZE 1000
 
 static const struct cli_column columns[] = {
-    {"SESSION", "session_id"}, {"CLIENT", "client"}, {"IDENTITY", "identity"},    {"TTL", "ttl_ms"},
-    {"HOLDS", "holds"},        {"WAITS", "waits"},   {"SILENT FOR", "silent_ms"}, {"AGE", "age_ms"},
+    {"SESSION", "session_id"},   {"CLIENT", "client"}, {"IDENTITY", "identity"},
+    {"TTL", "ttl_ms"},           {"HOLDS", "holds"},   {"WAITS", "waits"},
+    {"SILENT FOR", "silent_ms"}, {"AGE", "age_ms"},    {"ADDRESS", "address"},
 };
 
-static json_t *item_json(const struct fl_session_item *item)
+static json_t *item_json(const struct fl_session_listing *listing, size_t i)
 {
-    return json_pack("{s:s, s:s, s:s, s:I, s:i, s:i, s:I, s:I, s:b, s:I}", "session_id",
-                     item->session_id, "client", item->client, "identity", item->identity, "ttl_ms",
+    const struct fl_session_item *item = &listing->items[i];
+
+    return json_pack("{s:s, s:s, s:s, s:s, s:I, s:i, s:i, s:I, s:I, s:b, s:I}", "address",
+                     fl_session_listing_address(listing, i), "session_id", item->session_id,
+                     "client", item->client, "identity", item->identity, "ttl_ms",
                      (json_int_t)item->ttl_ms, "holds", (int)item->holds, "waits", (int)item->waits,
                      "silent_ms", (json_int_t)item->silent_ms, "age_ms", (json_int_t)item->age_ms,
                      "is_lease", (int)item->is_lease, "lease_left_ms",
@@ -51,7 +55,7 @@ static int collect(struct fl_client *client, const char *search, json_t *documen
         if (r < 0)
             break;
         for (size_t i = 0; i < listing->n_items; i++)
-            json_array_append_new(array, item_json(&listing->items[i]));
+            json_array_append_new(array, item_json(listing, i));
         json_object_set_new(document, "other_homes",
                             cli_other_homes_json(fl_session_listing_other_homes(listing)));
         json_object_set_new(document, "only_own",

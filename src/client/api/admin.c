@@ -290,6 +290,13 @@ bool fl_session_listing_is_only_own(const struct fl_session_listing *listing)
     return listing != NULL && RESPONSE_OF(ListSessions, listing)->only_own;
 }
 
+const char *fl_session_listing_address(const struct fl_session_listing *listing, size_t index)
+{
+    return listing != NULL && index < listing->n_items
+               ? RESPONSE_OF(ListSessions, listing)->sessions[index]->address
+               : "";
+}
+
 void fl_session_listing_free(struct fl_session_listing *listing)
 {
     fl_result__free(listing);

@@ -28,7 +28,7 @@ class ThreeHosts(unittest.TestCase):
         cls.net = f"127.{random.randint(2, 250)}.{random.randint(0, 250)}."
         cls.env = environment()
         cls.env["PATH"] = BIN + ":" + cls.env["PATH"]
-        (_, make), (_, install), (_, options), (_, begin), (_, cls.use) = blocks()
+        (_, make), (_, install), (_, options), (_, begin), (_, add_teams), (_, cls.use) = blocks()
         cls.run_page(make)
         with open(os.path.join(ROOT, "packaging", "fencelockd.conf")) as file:
             example = file.read()
@@ -41,6 +41,7 @@ class ThreeHosts(unittest.TestCase):
                 file.write(cls.on_host(i, example + options))
             cls.start(i)
         cls.init_said = cls.run_page("exec 2>&1\n" + begin, 1)
+        cls.run_page(add_teams)
 
     @classmethod
     def on_host(cls, i, text):
@@ -138,7 +139,7 @@ class WayBack(ThreeHosts):
         for i in NODES:
             self.daemons[i].close()
             self.run_page(as_root + put_away, i)
-        self.run_page(as_root + restore.replace("fencelock.flb", "/var/lib/fencelock.lost"), 1)
+        self.run_page(as_root + restore.replace("fencelock.flb", "/var/lib/fencelock.lost --access backup"), 1)
         for i in NODES:
             self.start(i)
             self.daemons[i].await_ready()

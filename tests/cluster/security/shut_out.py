@@ -18,7 +18,7 @@ def commands(heading):
     return [textwrap.dedent(block) for block in re.findall(r"```sh\n(.*?) *```", section, re.DOTALL)]
 
 
-(REVOKE,), (DELETE_SECRETS, INSTALL), (REMOVE,) = map(
+(REVOKE,), (REMOVE_TEAM, INSTALL), (REMOVE,) = map(
     commands, ("Revoking", "Shut out a client", "Shut out a node or gateway"))
 
 
@@ -61,7 +61,7 @@ class Client(Procedures):
                  self.hold("payout/secret", self.settings(CREDENTIAL_FILE="payments.secret"))]
         bystander = self.hold("report/1", self.settings(CREDENTIAL_FILE="reports.secret"))
         self.run_page("cp -r certs stolen")
-        self.run_page(REVOKE + DELETE_SECRETS + "cp stolen/payments.* certs")
+        self.run_page(AS_OPS + REVOKE + REMOVE_TEAM + "cp stolen/payments.* certs")
         self.install_everywhere()
         self.assert_only_these_lose_their_locks(jobs, bystander)
 
@@ -83,12 +83,12 @@ class Servers(Procedures):
     def start_beside(self, host, *options):
         """With its own copy of the files, which it keeps."""
         self.run_page(f"fencelock cert node-{host} --host 10.0.0.{host}")
-        self.run_page(f"mkdir host{host}; cp -r certs credentials rules host{host}")
+        self.run_page(f"mkdir host{host}; cp -r certs host{host}")
         files = Path(self.dir, f"host{host}")
         return self.enterContext(Daemon(
             *options, f"--listen={self.net}{host}:3362", *(f"--peer={i}={self.net}{i}:3363" for i in NODES),
             f"--tls-ca={files}/certs/ca.crt", f"--tls-cert={files}/certs/node-{host}.crt",
-            f"--tls-key={files}/certs/node-{host}.key", f"--credentials={files}/credentials", f"--rules={files}/rules",
+            f"--tls-key={files}/certs/node-{host}.key", "--rules=cluster",
             env=self.env)).await_ready()
 
     @classmethod

@@ -27,7 +27,7 @@ def macro_facts(macros):
 
 
 def facts(source, build, scratch):
-    installed = sorted(path.name for path in source.glob("include/fencelock/*.h") if path.name != "bindings.h")
+    installed = sorted({path.name for path in source.glob("include/fencelock/*.h")} - {"bindings.h", "teams.h"})
     includes = "".join(f"#include <fencelock/{name}>\n" for name in installed)
     clang = ["clang-19", f"-I{source}/include", *check_output(["pkg-config", "--cflags", "libpq"], text=True).split(),
              "-xc", "-"]

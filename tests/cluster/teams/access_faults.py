@@ -1,0 +1,168 @@
+"""The access document while nodes and gateways start, fail, and are restored."""
+import unittest
+
+from cluster.teams.team_bed import Secured, hash_of
+from rig import TOOL, Bed, Daemon, environment, free_address, run, wait_for
+from rig.calls import error_of
+
+UNKNOWN = "CREDENTIAL_UNKNOWN"
+
+
+class Outages(Secured):
+    def setUp(self):
+        self.start("--gateway-name=gateway")
+        self.add("payments")
+
+    def test_a_gateway_without_files_never_calls_a_valid_secret_unknown(self):
+        cert, key = self.certs.make("gateway", ["127.0.0.1", "gateway"])
+        for node in self.bed.nodes:
+            self.bed.stop(node)
+        gateway = self.enterContext(self.bed.gateway(
+            *self.certs.node_options(1, self.bed.nodes), "--tls-cert", cert, "--tls-key", key, "--rules=cluster"))
+        stub = self.stub("payments", address=gateway.grpc)
+        self.assertEqual(error_of(lambda: stub.Describe(name="payments/1"))[1], "NODE_STARTING")
+        for node in self.bed.nodes:
+            self.bed.cont(node)
+
+        def works():
+            code = error_of(lambda: stub.Describe(name="payments/1"))[0].name
+            self.assertIn(code, ("OK", "UNAVAILABLE"))
+            return code == "OK"
+        wait_for(works, "the document")
+        self.tool("team", "remove", "payments")
+        wait_for(lambda: error_of(lambda: stub.Describe(name="payments/1"))[1] == UNKNOWN, "the removal")
+
+    def test_without_a_leader_a_secret_opens_only_the_status(self):
+        stub = self.stub("payments")
+        stub.Describe(name="payments/1", stale_ok=True)
+        self.bed.kill(2, 3)
+        wait_for(lambda: error_of(lambda: stub.Describe(name="payments/1", stale_ok=True))[1] == "NO_LEADER", "the end")
+        self.assertEqual(self.stub("ops").Status().nodes[0].node_id, 1)
+        self.secrets["newer"] = "fencelock_2"
+        self.assertEqual(self.reason("newer"), "NO_LEADER")  # it may have been added meanwhile
+        self.assertEqual(self.http(1, "/metrics").status, 200)
+
+    def test_a_node_that_has_missed_a_removal_grants_nothing_for_that_secret(self):
+        away = next(node for node in self.bed.nodes if node != self.bed.leader())
+        stub = self.stub("payments", away)
+        session = stub.create_session()
+        self.bed.stop(away)
+        others = [node for node in self.bed.nodes if node != away]
+        self.tool("team", "remove", "payments", "--secret", hash_of(self.secrets["payments"])[:8], nodes=others)
+        self.bed.cont(away)
+        wait_for(lambda: self.reason("payments", away) == UNKNOWN, "the removal")
+        self.assertEqual(error_of(lambda: stub.Acquire(session_id=session, name="payments/1"))[1], UNKNOWN)
+
+    def test_a_lone_restarted_node_shows_its_status(self):
+        wait_for(lambda: "took a snapshot" in self.bed.log(1), "the snapshot of the first document")
+        self.bed.kill(1, 2, 3)
+        self.bed.start(1)
+        stub = self.stub("ops")
+        wait_for(lambda: error_of(stub.Status)[0].name == "OK", "the status")
+        self.bed.start(2)
+        self.await_everywhere("payments")
+
+    def test_files_change_nothing_and_fail_the_check(self):
+        (self.dir / "rules").write_text("serial 999\nintruder all *\n")
+        (self.dir / "credentials").write_text(f"intruder sha256:{hash_of('old')}\n")
+        self.secrets["intruder"], before = "old", self.document()
+        self.bed.terminate(1)
+        self.bed.start(1, "--rules", self.dir / "rules", "--credentials", self.dir / "credentials")
+        self.await_everywhere("intruder", UNKNOWN)
+        self.await_problem("SETTINGS_IGNORED")
+        self.assertEqual(self.document(), before)
+        self.bed.terminate(1)
+        self.bed.start(1)
+        self.await_problem(None)
+
+
+class Import(Secured):
+    def start_with_files(self):
+        self.prepare()
+        self.secrets = {"ops": "ops", "team": "team"}
+        self.bed.credential = "ops"
+        (self.dir / "rules").write_text("serial 7\nops all *\nteam acquire,read team/\n")
+        for node in self.bed.nodes:
+            self.write_credentials(node, "ops", "team")
+            self.bed.own_options[node] = ["--rules", self.dir / "rules", "--credentials", self.dir / f"secrets-{node}",
+                                          "--client-holds=5", "--identity-acquires=team=100"]
+            self.bed.start(node)
+        self.through_peers("init")
+        self.await_everywhere("team")
+
+    def write_credentials(self, node, *names):
+        (self.dir / f"secrets-{node}").write_text("".join(f"{who} sha256:{hash_of(who)}\n" for who in names))
+
+    def levels(self):
+        return {node["format_level"] for node in self.json("status")["nodes"]}
+
+    def test_only_equal_files_are_imported_and_nothing_else_raises_the_level(self):
+        self.start_with_files()
+        self.await_problem(None)
+        self.assertIn("access import", self.tool("team", "add", "new", code=70).stderr)
+        self.assertIn("access import", self.through_peers("init", "--admin", "new", code=64).stderr)
+        self.write_credentials(3, "ops")
+        self.await_problem("SETTINGS_DIFFER")
+        self.assertIn("credentials", self.tool("access", "import", code=64).stderr)
+        self.write_credentials(3, "ops", "team")
+        self.await_problem(None)
+        self.tool("access", "import", who="team", code=77)
+        self.assertIn("ends the roll-back", self.tool("access", "import", "--dry-run").stderr)
+        self.assertEqual(self.levels(), {6})
+        self.assertIn("new backup", self.tool("access", "import").stderr)
+        self.assertEqual(self.document(), f"serial 8\n* limit holds=5\nops all *\nops sha256:{hash_of('ops')}\n"
+                         f"team acquire,read team/\nteam sha256:{hash_of('team')}\nteam limit acquires=100\n")
+        wait_for(lambda: self.levels() == {7}, "the new level")
+        self.await_problem("SETTINGS_IGNORED")
+        self.tool("access", "import", code=64)
+
+    def test_an_open_cluster_stays_open_and_the_import_warns(self):
+        bed = self.enterContext(Bed(nodes=1))
+        self.assertIn("every client full access", bed.tool("access", "import").stderr)
+        self.assertEqual(bed.tool("access", "show").stdout, "serial 1\n* all *\nanonymous all *\n")
+        bed.tool("run", "job", "--", "true")
+
+
+class Restore(Secured):
+    nodes = 1
+
+    def restore(self, backup, *more, code=0):
+        """Returns the error, or the identities whose secrets the restored cluster accepts."""
+        peer, directory = free_address(), self.dir / f"restored-{len(list(self.dir.iterdir()))}"
+        node = ["--cluster=copy", "--node-id=1", "--dir", directory, f"--peer=1={peer}", "--disk-reserve=4M"]
+        done = run(TOOL, "restore", backup, *node, *more, cwd=self.dir, env=environment(), code=code)
+        if code != 0:
+            self.assertFalse(directory.exists())
+            return done.stderr
+        with Daemon(*node, "--peer-listen", peer, "--listen=127.0.0.1:0", "--rules=cluster").await_ready() as daemon:
+            self.restored = run(TOOL, "access", "show", "--cluster=copy", f"--peer=1={peer}", env=environment()).stdout
+            return {who for who, secret in self.secrets.items() if 0 == run(
+                TOOL, "describe", f"{who}/1", env=environment(ENDPOINTS=daemon.grpc, CREDENTIAL=secret),
+                code=None).returncode}
+
+    def test_a_removed_secret_returns_only_on_request(self):
+        self.start()
+        self.add("leaked", "holds=5")
+        self.tool("backup", "saved")
+        self.tool("team", "remove", "leaked")
+        self.add("later")
+        (self.dir / "today").write_text(self.document())
+        self.assertIn("--access FILE", self.restore("saved", code=1))
+        self.assertIn("no-secrets", self.restore("saved", "--access=nosecrets", code=1))
+        self.assertEqual(self.restore("saved", "--access=today"), {"ops", "later"})
+        self.assertEqual(self.restored, self.document())
+        self.assertEqual(self.restore("saved", "--access=no-secrets"), set())
+        self.assertIn("leaked limit holds=5\n", self.restored)
+        self.assertEqual(self.restore("saved", "--access=backup"), {"ops", "leaked"})
+
+    def test_a_backup_from_before_the_import_takes_a_document(self):
+        self.prepare()
+        self.secrets["ops"] = "ops"
+        with Bed(nodes=1) as old:
+            old.tool("backup", self.dir / "saved")
+        (self.dir / "today").write_text(f"serial 5\nops all *\nops sha256:{hash_of('ops')}\n")
+        self.assertEqual(self.restore("saved", "--access=today"), {"ops"})
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
