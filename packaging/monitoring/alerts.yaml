@@ -390,6 +390,45 @@ groups:
           verdict: FILES_NOT_APPLIED
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#files-are-not-in-force
 
+      # During a rollout, the processes differ for a while.
+      - alert: FencelockSettingsDiffer
+        expr: max by (job) (fencelock_settings_differing) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The processes of {{ $labels.job }} have different credentials or limits
+          description: A removed secret may still work at some of them. "fencelock status" names the setting.
+          verdict: SETTINGS_DIFFER
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#settings-differ-or-are-ignored
+
+      - alert: FencelockSettingsIgnored
+        expr: max by (job) (fencelock_settings_ignored) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: A process of {{ $labels.job }} has settings that the access document has replaced
+          description: An edit of these settings has no effect. "fencelock status" names them.
+          verdict: SETTINGS_IGNORED
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#settings-differ-or-are-ignored
+
+      - alert: FencelockTeamNearLimit
+        expr: max by (job, identity, limit) (fencelock_team_used / fencelock_team_limit) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.identity }} uses {{ $value | humanizePercentage }} of its limit on {{ $labels.limit }}'
+          description: At the limit, the team's new requests are refused.
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-team-is-near-a-limit
+
+      - alert: FencelockTeamSecretExpires
+        expr: max by (job, identity) (fencelock_team_secret_expiry_seconds) - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The last secret of {{ $labels.identity }} expires within 14 days, or has expired
+          description: The team then gets no new locks. Give it a new secret with "fencelock team rotate".
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-teams-secret-expires-soon
+
       # A node forgets its last backup when it restarts. A cluster that is younger than 26 hours is spared.
       - alert: FencelockBackupOld
         expr: |

@@ -303,3 +303,31 @@ tests:
           - {labels: '{alertname="FencelockClientsRefused", job="BUSY"}', value: 1}
           - {labels: '{alertname="FencelockClientsRefused", job="RATE_LIMITED"}', value: 1}
           - {labels: '{alertname="FencelockClientsRefused", job="OVER_QUOTA"}', value: 1}
+
+  - name: a team nears its limit, another has only a secret that expires, and a rollout ends in time
+    interval: 1m
+    input_series:
+      - {series: 'fencelock_team_used{job="a", identity="full", limit="holds"}', values: '80x70'}
+      - {series: 'fencelock_team_limit{job="a", identity="full", limit="holds"}', values: '100x70'}
+      - {series: 'fencelock_team_used{job="a", identity="fine", limit="holds"}', values: '79x70'}
+      - {series: 'fencelock_team_limit{job="a", identity="fine", limit="holds"}', values: '100x70'}
+      - {series: 'fencelock_team_used{job="a", identity="unlimited", limit="holds"}', values: '9999x70'}
+      - {series: 'fencelock_team_secret_expiry_seconds{job="a", identity="late", secret="1"}', values: '86400x70'}
+      - {series: 'fencelock_team_secret_expiry_seconds{job="a", identity="rotated", secret="2"}', values: '86400x70'}
+      - {series: 'fencelock_team_secret_expiry_seconds{job="a", identity="rotated", secret="3"}', values: '9000000x70'}
+      - {series: 'fencelock_settings_differing{job="rollout", instance="1"}', values: '1x20 0x50'}
+      - {series: 'fencelock_settings_differing{job="forgotten", instance="1"}', values: '1x70'}
+      - {series: 'fencelock_settings_ignored{job="imported", instance="1"}', values: '1x70'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="FencelockTeamNearLimit", job="a"}', value: 1}
+          - {labels: '{alertname="FencelockTeamSecretExpires", job="a"}', value: 1}
+      - expr: *firing
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="FencelockTeamNearLimit", job="a"}', value: 1}
+          - {labels: '{alertname="FencelockTeamSecretExpires", job="a"}', value: 1}
+          - {labels: '{alertname="FencelockSettingsDiffer", job="forgotten"}', value: 1}
+          - {labels: '{alertname="FencelockSettingsIgnored", job="imported"}', value: 1}
