@@ -134,21 +134,21 @@ public class ThreadLockTest {
     }
 
     @Test
-    public void askingWhetherALostLockIsHeldThrowsAndSoDoesEachOwedUnlock() {
-        FencedLock lock = lostAfter(2, "asked");
+    public void askingWhetherALostLockIsHeldThrowsAndSoDoesTheUnlockThatFollows() {
+        FencedLock lock = lostAfter(1, "asked");
         assertThrows(LockLost.class, lock::isHeldByCurrentThread);
-        for (int i = 0; i < 2; i++)
-            assertThrows(LockLost.class, lock::unlock);
         assertFalse(lock.isHeldByCurrentThread());
+        assertThrows(LockLost.class, lock::unlock);
         assertThrows(IllegalMonitorStateException.class, lock::unlock);
     }
 
     @Test
-    public void eachCallerThatAsksBeforeItUnlocksLearnsOfTheLossAndTheThreadCanLockAgain() {
-        FencedLock lock = lostAfter(2, "guarded");
-        for (int i = 0; i < 2; i++)
-            assertThrows(LockLost.class, lock::isHeldByCurrentThread);
-        assertFalse(lock.isHeldByCurrentThread());
+    public void callersThatAskBeforeTheyUnlockUnwindAndTheThreadCanLockAgain() {
+        FencedLock lock = lostAfter(3, "guarded");
+        assertThrows(LockLost.class, () -> {
+            while (lock.isHeldByCurrentThread())
+                lock.unlock();
+        });
         lock.lock();
         assertTrue(lock.isHeldByCurrentThread());
         lock.unlock();
@@ -156,17 +156,14 @@ public class ThreadLockTest {
     }
 
     @Test
-    public void aNestedRetryGetsNoNewTokenUntilItsCallerHasLearnedOfTheLoss() {
-        FencedLock lock = lostAfter(1, "nested");
+    public void aNestedRetryGetsNoNewTokenHoweverOftenItAsks() {
+        FencedLock lock = lostAfter(2, "nested");
+        for (int i = 0; i < 3; i++)
+            assertTrue(lock.isHeldByCurrentThread());
+        lock.unlock();
+        assertThrows(LockLost.class, lock::lock);
+        assertThrows(LockLost.class, lock::tryLock);
         assertThrows(LockLost.class, lock::isHeldByCurrentThread);
-        for (Runnable outerEnd : new Runnable[] {lock::unlock, lock::isHeldByCurrentThread}) {
-            lostAfter(2, "nested");
-            assertThrows(LockLost.class, lock::isHeldByCurrentThread);
-            assertThrows(LockLost.class, lock::lock);
-            assertThrows(LockLost.class, lock::unlock);
-            assertThrows(LockLost.class, lock::tryLock);
-            assertThrows(LockLost.class, outerEnd::run);
-        }
         lock.lock();
         lock.unlock();
     }

@@ -62,7 +62,7 @@ public final class Client implements AutoCloseable {
     final Listeners listeners = new Listeners();
     final Duration ttl;
     final Map<FencedLock.Owner, FencedLock.Entries> entries = new ConcurrentHashMap<>();
-    final Map<FencedLock.Owner, FencedLock.Abandoned> abandoned = new ConcurrentHashMap<>();
+    final Map<FencedLock.Owner, LockLost> reportedLosses = new ConcurrentHashMap<>();
     /** The futures of leases whose IDs only the grant tells. A close may have to return such a grant. */
     final Map<LockRequest, CompletableFuture<Lock>> cleanups = new ConcurrentHashMap<>();
     private final long number = NUMBERS.incrementAndGet();

@@ -13,7 +13,8 @@ import java.util.concurrent.locks.Condition;
  * for it just as other clients do.
  *
  * <p>Unlike an in-memory lock, this lock can be lost, so protect your writes with {@code Fence.of(lock.hold())}.
- * After a loss, a nested {@link #lock}, {@link #isHeldByCurrentThread} and the final {@link #unlock} throw {@link LockLost}.
+ * After a loss, a nested {@link #lock} throws {@link LockLost}. So do the outermost caller's {@link #unlock} and
+ * {@link #isHeldByCurrentThread}.
  */
 public final class FencedLock implements java.util.concurrent.locks.Lock {
     record Owner(Thread thread, String name) {}
@@ -25,19 +26,11 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     static final class Entries {
         private final Lock hold;
         private long reads, writes;
+        private boolean hasWarnedOfLoss;
 
         private Entries(Lock hold) {
             this.hold = hold;
         }
-    }
-
-    /**
-     * A lost hold that {@link #isHeldByCurrentThread} has released. Each caller that had entered it must still learn of the
-     * loss, whether it ends with a plain {@code unlock()}, or asks first and therefore never unlocks.
-     */
-    static final class Abandoned {
-        private LockLost error;
-        private long owedUnlocks, owedAnswers;
     }
 
     private interface Acquire<E extends Exception> {
@@ -106,13 +99,9 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
      */
     @Override
     public void unlock() {
-        Abandoned abandoned = isEntered() ? null : client.abandoned.get(owner());
-        if (abandoned != null) {
-            abandoned.owedAnswers = Math.min(abandoned.owedAnswers, --abandoned.owedUnlocks);
-            if (abandoned.owedUnlocks == 0)
-                client.abandoned.remove(owner());
-            throw abandoned.error;
-        }
+        LockLost reported = client.reportedLosses.remove(owner());
+        if (reported != null)
+            throw reported;
         Entries entries = ownEntries();
         count(entries, -1);
         if (entries.reads + entries.writes > 0)
@@ -144,30 +133,36 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     }
 
     /**
-     * Returns true from {@link #lock} until the calling thread's final {@link #unlock}.
+     * Returns true from {@link #lock} until the calling thread's final {@link #unlock}. While the thread has locked more
+     * than once, it stays true after a loss, so that each caller undoes its own call. Use {@code hold().check()} there.
      *
-     * @throws LockLost the lock was lost, which false would hide from {@code if (held) unlock()}. The lock is then released,
-     *                  and the thread can lock it again once each caller that had entered it has asked or unlocked. Each
-     *                  {@code unlock} that is still owed throws too
+     * @throws LockLost the lock was lost, which false would hide from {@code if (held) unlock()}. The lock is then
+     *                  released, and an {@code unlock} that follows throws the same exception
      */
     public boolean isHeldByCurrentThread() {
-        if (isEntered() && hold().loss().filter(loss -> !hold().isCleanup(loss)).isPresent())
-            abandon(client.entries.remove(owner()));
-        Abandoned abandoned = isEntered() ? null : client.abandoned.get(owner());
-        if (abandoned == null || abandoned.owedAnswers == 0)
-            return isEntered();
-        abandoned.owedAnswers--;
-        throw abandoned.error;
+        if (!isEntered())
+            return false;
+        Entries entries = ownEntries();
+        if (entries.hold.loss().filter(loss -> !entries.hold.isCleanup(loss)).isEmpty())
+            return true;
+        // A question does not show which caller asks. If it undid an outer caller's entry, a nested retry would get a
+        // new token, and could commit what that caller decided under the lost one.
+        if (entries.reads + entries.writes == 1)
+            return unlockAfterLoss();
+        if (!entries.hasWarnedOfLoss)
+            Listeners.warn(name + " was lost, but isHeldByCurrentThread() stays true in a nested lock(). To decide "
+                + "whether your work may continue, call hold().check()");
+        entries.hasWarnedOfLoss = true;
+        return true;
     }
 
-    private void abandon(Entries entries) {
+    private boolean unlockAfterLoss() {
         try {
-            entries.hold.close();
+            unlock();
+            return false;
         } catch (LockLost lost) {
-            Abandoned abandoned = client.abandoned.computeIfAbsent(owner(), unused -> new Abandoned());
-            abandoned.error = lost;
-            abandoned.owedUnlocks = entries.reads + entries.writes;
-            abandoned.owedAnswers = entries.reads + entries.writes;
+            client.reportedLosses.put(owner(), lost);
+            throw lost;
         }
     }
 
@@ -179,10 +174,7 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     private <E extends Exception> void enter(Duration wait, Acquire<E> acquire) throws E {
         Entries entries = client.entries.get(owner());
         if (entries == null) {
-            // With a new token, a nested retry could commit what its caller decided under the lost one.
-            Abandoned abandoned = client.abandoned.get(owner());
-            if (abandoned != null && abandoned.owedAnswers > 0)
-                throw abandoned.error;
+            client.reportedLosses.remove(owner());
             var options = isShared ? new LockOptions().shared() : new LockOptions();
             entries = new Entries(acquire.await(new LockRequest(client, name, wait, options)));
             client.entries.put(owner(), entries);
