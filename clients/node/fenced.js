@@ -126,7 +126,9 @@ async function runWork(link, work) {
       { reason: "OTHER_CONNECTION" });
     }
     // This cannot be refused: an empty batch is correct, and looks the same as work that has used another pool.
-    warnOnce("the callback of fenced() did not use its connection: statements on other connections are not protected");
+    // The message quotes the callback, so that each one gets its own warning.
+    warnOnce("the callback of fenced() did not use its connection: statements on other connections are not protected. " +
+      `The callback: ${work.name} ${String(work).replace(/\s+/g, " ").slice(0, 200)}`);
     return result;
   } finally {
     close();

@@ -115,8 +115,10 @@ async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, 
     await Promise.all([].map(() => query(tx)));
   });
   await otherRequest;
-  // It gets only the warning that is meant for work on another pool, which appears once in a process.
+  // It gets only the warning that is meant for work on another pool, which appears once for each callback.
+  await fenced(pool, lock, function anotherCallback(tx) { return Boolean(tx); });
   await new Promise(setImmediate);
+  assert.match(poolWarnings.join(), /anotherCallback/);
   assert.match(poolWarnings.join(), /did not use its connection/);
   await pool.end();
 }
