@@ -16,8 +16,12 @@ static const struct fl_credential *find_credential(const struct fl_gateway *gate
                                         : NULL;
 }
 
+/* The import of an open cluster must not shut out the clients that send a secret anyway. */
 bool fl_gateway__ignores_credentials(const struct fl_gateway *gateway)
 {
+    if (gateway->document.access != NULL)
+        return fl_credentials_count(gateway->credentials) == 0 &&
+               fl_rules_allow_all(gateway->rules, FL_STR(""));
     return gateway->credentials == NULL && gateway->rules == NULL;
 }
 

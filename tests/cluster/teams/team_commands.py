@@ -128,6 +128,19 @@ class Teams(Secured):
         job.stdin.close()
         self.assertEqual(job.wait(PATIENCE), 0)
 
+    def test_a_waiter_whose_secret_was_removed_gets_no_lease(self):
+        self.add("payments")
+        stub, holder = self.stub("payments"), self.stub("ops")
+        session = holder.create_session()
+        token = holder.Acquire(session_id=session, name="payments/1").token
+        waiter = stub.future("Acquire", PATIENCE, name="payments/1", lease_ms=3600000, wait_ms=600000)
+        wait_for(lambda: holder.Describe(name="payments/1").waiter_count == 1, "the waiter")
+        self.tool("team", "remove", "payments", "--secret", hash_of(self.secrets["payments"])[:8])
+        self.await_everywhere("payments", UNKNOWN)
+        holder.Release(session_id=session, name="payments/1", token=token)
+        self.assertEqual(error_of(waiter.result)[1], UNKNOWN)
+        wait_for(lambda: not holder.Describe(name="payments/1").held, "the end of the lease")
+
     def test_limits_refuse_only_what_is_new_and_are_visible(self):
         self.add("payments"), self.add("other")
         stub = self.stub("payments")
@@ -139,7 +152,8 @@ class Teams(Secured):
         watch = stub.watch(name="payments/1")
         next(watch)
         for limit, call in (("holds", lambda: stub.Acquire(session_id=session, name="payments/3")),
-                            ("sessions", stub.create_session), ("watches", lambda: next(stub.watch(name="payments/2")))):
+                            ("sessions", stub.create_session),
+                            ("watches", lambda: next(stub.watch(name="payments/2")))):
             with self.assertRaisesRegex(Exception, f"RESOURCE_EXHAUSTED(?s:.*){limit}"):
                 call()
         self.assertRegex(self.tool("team", "ls").stdout, r"\nother +0/1 +0 +0 +0/1 .*\npayments +1/1 +3/2 +0 +1/1 ")
@@ -149,7 +163,8 @@ class Teams(Secured):
         wait_for(lambda: 'fencelock_team_used{identity="payments",limit="watches"} 1\n' in
                  self.http(leader, "/metrics").body, "the metrics")
         self.assertIn('fencelock_team_limit{identity="payments",limit="holds"} 2\n', self.http(leader, "/metrics").body)
-        self.assertEqual(set(re.findall(r'identity="(\w+)"', self.http(leader, "/metrics", who="other").body)), {"other"})
+        seen_by_other = self.http(leader, "/metrics", who="other").body
+        self.assertEqual(set(re.findall(r'identity="(\w+)"', seen_by_other)), {"other"})
         self.tool("team", "limit", "*", "holds=default")
         stub.Acquire(session_id=session, name="payments/3")
 
