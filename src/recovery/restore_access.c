@@ -9,15 +9,6 @@
 
 #define WHY_BYTES 512
 
-static size_t count_secrets(const struct fl_access *access)
-{
-    size_t n = 0;
-
-    for (size_t i = 0; i < fl_access_count(access); i++)
-        n += fl_access_at(access, i)->digest.len != 0;
-    return n;
-}
-
 static void replace_document(struct fl_restore_source *source, uint64_t serial, struct fl_str rules,
                              struct fl_str items)
 {
@@ -68,21 +59,27 @@ static int use_file(const char *path, struct fl_restore_source *source, char *wh
 
 int fl_restore_access(const struct fl_restore *restore, struct fl_restore_source *source, char *why)
 {
-    size_t n_secrets = count_secrets(fl_machine_access(source->machine));
+    bool has_document = fl_machine_access(source->machine) != NULL;
 
-    if (restore->access == NULL && n_secrets != 0) {
-        snprintf(why, WHY_BYTES,
-                 "this data has the hashes of secrets, and a secret that was removed since would "
-                 "work again; nothing was changed. Add --access FILE with today's access document, "
-                 "--access no-secrets to create new secrets afterwards, or --access backup to "
-                 "accept the old ones");
+    if (restore->access == NULL && has_document) {
+        snprintf(
+            why, WHY_BYTES,
+            "this data has an access document, so secrets and rights that were removed since "
+            "would work again; nothing was changed. Add --access FILE with today's document, "
+            "--access no-secrets to keep only the old rights and limits, or --access backup to "
+            "keep it all");
         return FL_E_INVALID;
     }
     if (restore->access == NULL || strcmp(restore->access, "backup") == 0)
         return FL_OK;
     if (strcmp(restore->access, "no-secrets") != 0)
         return use_file(restore->access, source, why);
-    if (n_secrets != 0)
-        remove_secrets(source);
+    if (!has_document) {
+        snprintf(why, WHY_BYTES,
+                 "this data has no access document, so the nodes' credentials files would decide "
+                 "which secrets work; nothing was changed. Pass --access FILE with a document");
+        return FL_E_INVALID;
+    }
+    remove_secrets(source);
     return FL_OK;
 }

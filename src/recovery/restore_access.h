@@ -1,5 +1,5 @@
-/* Chooses the access document of a restored cluster. A backup may have secrets that were removed
- * since, so they return only if the operator says so. */
+/* Chooses the access document of a restored cluster. A backup may have secrets and rights that were
+ * removed since, so they return only if the operator says so. */
 #ifndef FL_RECOVERY_RESTORE_ACCESS_H
 #define FL_RECOVERY_RESTORE_ACCESS_H
 

@@ -35,11 +35,12 @@ static void put_edited(struct fl_buf *text, const struct cli_team_edit *edit,
         if (!fl_str_equal(item->who, edit->who) || (keeps_team && !is_replaced(edit, item)))
             fl_document_put_item(text, item);
     }
-    for (uint8_t limit = 0; limit < FL_TEAM_LIMITS; limit++)
+    for (enum fl_team_limit limit = 0; limit < FL_TEAM_LIMITS; limit++)
         if (edit->limits[limit].change == LIMIT_SET)
-            fl_document_put_item(
-                text, &(struct fl_access_item){
-                          .who = edit->who, .limit = limit, .value = edit->limits[limit].value});
+            fl_document_put_item(text,
+                                 &(struct fl_access_item){.who = edit->who,
+                                                          .limit = (uint8_t)limit,
+                                                          .value = edit->limits[limit].value});
     if (edit->secret != NULL)
         fl_document_put_item(text, &edit->secret->item);
 }

@@ -121,6 +121,10 @@ class Import(Secured):
         self.assertIn("every client full access", bed.tool("access", "import").stderr)
         self.assertEqual(bed.tool("access", "show").stdout, "serial 1\n* all *\nanonymous all *\n")
         bed.tool("run", "job", "--", "true")
+        with_stray_secret = bed.environment() | {"FENCELOCK_CREDENTIAL": "fencelock_1"}
+        bed.tool("run", "job", "--", "true", env=with_stray_secret)
+        bed.tool("team", "add", "first")
+        bed.tool("run", "job", "--", "true", env=with_stray_secret, code=77)
 
 
 class Restore(Secured):
@@ -161,7 +165,15 @@ class Restore(Secured):
         with Bed(nodes=1) as old:
             old.tool("backup", self.dir / "saved")
         (self.dir / "today").write_text(f"serial 5\nops all *\nops sha256:{hash_of('ops')}\n")
+        self.assertIn("no access document", self.restore("saved", "--access=no-secrets", code=1))
         self.assertEqual(self.restore("saved", "--access=today"), {"ops"})
+
+    def test_a_document_without_secrets_needs_the_decision_too(self):
+        self.prepare()
+        with Bed(nodes=1) as old:
+            old.tool("access", "import")
+            old.tool("backup", self.dir / "saved")
+        self.assertIn("--access FILE", self.restore("saved", code=1))
 
 
 if __name__ == "__main__":
