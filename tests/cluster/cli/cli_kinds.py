@@ -423,7 +423,7 @@ class Kinds(unittest.TestCase):
         self.start("run", *pool, "--take", "8", "--wait", "1h", "--", "true")
         self.await_waiters(1)
         self.assertRegex(self.tool("describe", self.name),
-                         r"(?s)4 of 8 permits taken.* 4 +0-1,3-4\n.*min_hold.* 1 +2\n.*counted +8\n")
+                         r"(?s)4 of 8 permits taken.* 4 +0-1,3-4\b.*min_hold.* 1 +2\n.*counted +8 +127")
         self.assertIn(" 1 (5/8) ", self.tool("ls", self.name))
 
     def test_the_slots_of_a_large_pool_are_ranges_in_the_environment(self):

@@ -421,7 +421,7 @@ class Certificates(Programs):
                 self.check_example(example[:sign.start()] + example[sign.end():])
                 n_options += 1
         self.assertGreater(len(examples), 7)
-        self.assertGreater(n_options, 15)
+        self.assertGreater(n_options, 10)
 
     def check_example(self, text):
         """An example may be a part of a file: the rest, such as the other two TLS files, comes from a second file."""

@@ -40,6 +40,11 @@ static struct fl_credentials *credentials(const char *who, long seconds_left)
     return found;
 }
 
+static void hear_leader(struct rig *rig)
+{
+    rig_push(rig, 1, &(struct fl_push){.type = FL_PUSH_REDIS, .redis.term = 5});
+}
+
 struct rights {
     struct rig rig;
     struct fl_credentials *credentials;
@@ -149,6 +154,7 @@ TEST_WITH(the_node_gets_the_callers_identity, struct rights *r)
 {
     struct fl_rpc_call *stream;
 
+    hear_leader(&r->rig);
     acquire(&r->rig);
     assert_from(rig_last(&r->rig, FL_REQ_ACQUIRE), "payments");
     stream = resume(&r->rig);
@@ -165,6 +171,7 @@ TEST_WITH(the_node_gets_the_callers_identity, struct rights *r)
 /* The certificate may belong to a proxy. */
 TEST_WITH(a_credential_takes_precedence_over_a_certificate, struct rights *r)
 {
+    hear_leader(&r->rig);
     rig_certificate = "proxy.example";
     acquire(&r->rig);
     assert_from(rig_last(&r->rig, FL_REQ_ACQUIRE), "payments");
@@ -187,6 +194,7 @@ TEST_WITH(an_unknown_credential_is_refused_before_any_node_is_asked, struct righ
 {
     static const char *const wrong[] = {"Bearer my-secreT", "Bearer ", "Basic bXktc2VjcmV0"};
 
+    hear_leader(&r->rig);
     for (size_t i = 0; i < FL_ARRAY_LEN(wrong); i++) {
         rig_authorization = wrong[i];
         assert_ended(acquire(&r->rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_UNKNOWN");
@@ -256,11 +264,6 @@ static void push_rules(struct rig *rig, const char *text)
 
     rig_push(rig, 0, &push);
     fl_rules_free(rules);
-}
-
-static void hear_leader(struct rig *rig)
-{
-    rig_push(rig, 1, &(struct fl_push){.type = FL_PUSH_REDIS, .redis.term = 5});
 }
 
 TEST_WITH(removing_the_file_of_credentials_ends_their_streams, struct rights *r)
@@ -488,6 +491,7 @@ TEST_WITH(admin_operations_are_logged_with_their_outcome, struct rights *r)
     Fencelock__V1__ForceReleaseRequest message = FENCELOCK__V1__FORCE_RELEASE_REQUEST__INIT;
     const Fencelock__V1__ForceReleaseRequest *asked;
 
+    hear_leader(&r->rig);
     message.name = (char *)"payout/1";
     message.token = 17;
     message.by = (char *)"ada";
@@ -516,6 +520,7 @@ TEST_WITH(rules_that_are_replaced_before_their_answer_are_logged, struct rights 
 
 TEST_WITH(a_refused_stream_is_one_line, struct rights *r)
 {
+    hear_leader(&r->rig);
     rig_authorization = "Bearer wrong";
     assert_ended(resume(&r->rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_UNKNOWN");
     assert_non_null(strstr(audited, "from=\"192.0.2.1:5000\""));
@@ -526,6 +531,7 @@ TEST_WITH(refusals_are_logged_at_a_limited_rate, struct rights *r)
 {
     unsigned n = 0;
 
+    hear_leader(&r->rig);
     rig_authorization = "Bearer wrong";
     for (int i = 0; i < 30; i++) {
         acquire(&r->rig);

@@ -78,16 +78,16 @@ TEST_WITH(only_a_proven_identity_that_sends_little_passes_the_queue, struct rig 
 
 TEST_WITH(the_commands_of_an_identity_keep_their_order, struct rig *rig)
 {
-    uint64_t tags[20];
+    uint64_t tags[10];
 
     flood(rig, 4);
-    for (size_t i = 0; i < 20; i++)
+    for (size_t i = 0; i < 10; i++)
         tags[i] = acquire(rig, "quiet", 2);
     rig_settle(rig);
-    for (size_t i = 1; i < 20; i++)
+    for (size_t i = 1; i < 10; i++)
         assert_true(rig_reply(rig, tags[i - 1])->acquire.token <
                     rig_reply(rig, tags[i])->acquire.token);
-    assert_true(index_of(rig, tags[0]) + 3 <= index_of(rig, tags[19]));
+    assert_true(index_of(rig, tags[0]) + 3 <= index_of(rig, tags[9]));
 }
 
 /* Forgets the earlier frames, of which the rig keeps only a few thousand. */

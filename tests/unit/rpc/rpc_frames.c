@@ -334,10 +334,10 @@ TEST(half_a_message_is_no_success)
     expect_end(FL_RPC_INTERNAL, true);
 }
 
-TEST(a_message_above_4_mib_resets_the_stream)
+TEST(a_message_above_the_limit_resets_the_stream)
 {
     SEND_HEADERS(stream, 0, RESPONSE);
-    send_frame(NGHTTP2_DATA, 0, stream, (uint8_t[]){0, 0, 0x40, 0, 1}, PREFIX_BYTES);
+    send_frame(NGHTTP2_DATA, 0, stream, (uint8_t[]){0, 0, 0x42, 0, 1}, PREFIX_BYTES);
     expect_end(FL_RPC_RESOURCE_EXHAUSTED, true);
     expect_frame(NGHTTP2_RST_STREAM);
 }
