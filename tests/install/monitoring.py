@@ -48,6 +48,8 @@ class NeedsAnOperator(unittest.TestCase):
         ("REDIS_DIFFERS", "gateways_with_other_redis", 1, "Redis settings differ"),
         ("REDIS_NOT_SHARED", "redis_not_shared", 1, "gateways do not share one Redis"),
         ("FILES_NOT_APPLIED", "files_not_applied", 1, "changed files are not applied"),
+        ("SETTINGS_DIFFER", "settings_differing", 1, "settings differ"),
+        ("SETTINGS_IGNORED", "settings_ignored", 1, "settings are ignored"),
         ("CERTIFICATE_EXPIRES", "certificate_expires_soon", 1, "a certificate expires"),
         ("REVOCATION_LIST_EXPIRES", "revocation_list_expires_soon", 1, "a revocation list expires"),
     ]
@@ -150,6 +152,9 @@ class Live(unittest.TestCase):
                 self.assertLessEqual(set(re.findall(r"{{(\w+)}}", target["legendFormat"])), labels, panel["title"])
 
     def test_alerts_fire(self):
+        self.cluster.tool("access", "import", check=True)
+        self.cluster.tool("team", "add", "payments", "holds=5", "--days=1", check=True)
+        wait_for(lambda: ("FencelockTeamSecretExpires", None) in self.firing(), "the alert for the team's secret")
         for rule in self.prometheus.get("rules")["groups"][0]["rules"]:
             self.check_names(rule["query"].replace('outcome="STATES_DIFFER"', ""))  # is there after its first time
         self.start("run", "L", "--", "sleep", "600")
