@@ -16,7 +16,7 @@
 #include "base/alloc.h"
 #include "base/backup_verdict.h"
 #include "cli/cli.h"
-#include "cli/cluster/daemon.h"
+#include "cli/daemon.h"
 #include "identity/token_line.h"
 
 #define SUFFIX           ".flb"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/endpoint.h"
-#include "cli/cluster/daemon.h"
+#include "cli/daemon.h"
 #include "cli/kubernetes/kube_zones.h"
 #include "cli/show/report.h"
 

@@ -14,7 +14,7 @@
 #include "base/endpoint.h"
 #include "base/error.h"
 #include "cli/cluster/backup_series.h"
-#include "cli/cluster/daemon.h"
+#include "cli/daemon.h"
 #include "cli/kubernetes/kube_volumes.h"
 #include "cli/kubernetes/kube_zones.h"
 

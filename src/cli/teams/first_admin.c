@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/value.h"
-#include "cli/cluster/daemon.h"
+#include "cli/daemon.h"
 #include "cli/private_file.h"
 #include "cli/teams/change.h"
 

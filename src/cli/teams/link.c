@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#include "cli/cluster/daemon.h"
+#include "cli/daemon.h"
 
 void cli_peer_port_add(struct cli_peer_port *port, const char *argument)
 {

@@ -1,4 +1,4 @@
-#include "cli/cluster/daemon.h"
+#include "cli/daemon.h"
 
 #include <errno.h>
 #include <fcntl.h>

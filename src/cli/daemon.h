@@ -1,6 +1,6 @@
 /* Runs fencelockd as a child process, for CLI commands that have more to do afterwards. */
-#ifndef FL_CLI_CLUSTER_DAEMON_H
-#define FL_CLI_CLUSTER_DAEMON_H
+#ifndef FL_CLI_DAEMON_H
+#define FL_CLI_DAEMON_H
 
 #include <sys/types.h>
 
