@@ -26,8 +26,13 @@ cli_parse_value cli_node_option; /* struct cli_peer_port */
     "  --config FILE              use the peer port with this node's settings and\n"               \
     "                             certificate. That needs no secret, so it also works\n"           \
     "                             if all administrators are locked out\n"                          \
-    "  --peer, --peers, --cluster, --tls-cert, --tls-key, --tls-ca, --peer-name\n"                 \
-    "                             the same without a file; see \"fencelockd --help\"\n"
+    "  --peer ID=HOST:PORT        the same without a file. Repeat it for each node\n"              \
+    "  --peers ID=HOST:PORT,...   like --peer, but takes a list\n"                                 \
+    "  --cluster NAME             with --peer: the name of the cluster\n"                          \
+    "  --tls-cert FILE            with --peer: a node's certificate\n"                             \
+    "  --tls-key FILE             with --peer: the key of that certificate\n"                      \
+    "  --tls-ca FILE              with --peer: the CA of the nodes\n"                              \
+    "  --peer-name ID=NAME        with --peer: the name in that node's certificate\n"
 
 /* Borrows `argument`. */
 void cli_peer_port_add(struct cli_peer_port *port, const char *argument);

@@ -81,10 +81,12 @@ class Runbook(Case):
             _, reason, _ = error_of(lambda: stub.Acquire(session_id=session, name=f"flood/{node}/{i}"))
             self.assertIn(reason, (None, "RATE_LIMITED"))
 
-    def test_one_command_names_the_team_and_one_setting_slows_it(self):
+    def test_one_command_names_the_team_and_another_slows_it(self):
         runbook = pathlib.Path(ROOT, "docs", "runbook.md").read_text()
-        (setting, rate), = re.findall(rf"^ *(identity_acquires = {FLOODER}=(\d+))$", runbook, re.MULTILINE)
+        (command, rate), = re.findall(rf"^ *fencelock (team limit {FLOODER} acquires=(\d+))$", runbook, re.MULTILINE)
         self.start(nodes=3, options=self.secured)
+        as_ops = self.bed.environment() | {"FENCELOCK_CREDENTIAL": "ops"}
+        wait_for(lambda: self.bed.tool("access", "import", env=as_ops, check=False).returncode == 0, "the import")
         leader = self.bed.leader()
         gateways = [i for i in self.bed.nodes if i != leader]
         holds = []
@@ -98,12 +100,12 @@ class Runbook(Case):
 
         wait_for(lambda: self.counts().get(FLOODER, [0])[0] > 20, "the flood")
         self.assertRegex(self.top(), rf"BUSIEST CLIENTS.*\n{FLOODER} +identity +[\d.]+ +-\n")
-        self.reload(setting)
+        self.bed.tool(*command.split(), env=as_ops)
         for node in gateways:
             self.bed.nodes[node].process.await_log("RATE_LIMITED")
-            self.assertRegex(self.bed.log(node), rf'\(identity_acquires\) from 127\S+, identity "{FLOODER}"')
+            self.assertRegex(self.bed.log(node), rf'\(client_acquires\) from 127\S+, identity "{FLOODER}"')
         wait_for(lambda: self.counts()[FLOODER][1], "the refusals")
-        self.assertRegex(self.top(), rf"\n{FLOODER} +identity +[\d.]+ +[\d.]+ identity_acquires\n")
+        self.assertRegex(self.top(), rf"\n{FLOODER} +identity +[\d.]+ +[\d.]+ client_acquires\n")
         self.assert_limited_to(int(rate), lambda: lease(holds[0][0]))
         self.assertEqual({lease(holds[1][0]) for _ in range(100)}, {None})
 
