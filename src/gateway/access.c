@@ -63,8 +63,8 @@ static void put_rate(struct fl_buf *text, struct fl_str who, enum fl_team_limit 
                      uint32_t per_s)
 {
     if (per_s != 0 || who.len != 0) /* for an identity, 0 lifts the default */
-        fl_document_put_item(text,
-                             &(struct fl_access_item){.who = who, .limit = limit, .value = per_s});
+        fl_document_put_item(
+            text, &(struct fl_access_item){.who = who, .limit = (uint8_t)limit, .value = per_s});
 }
 
 /* The leader adds the quotas, and checks that all processes have these settings. */

@@ -22,8 +22,12 @@ def await_service(stub):
 def await_line(bed, ids, line):
     """Each of these nodes logs one line with all these parts."""
     for i in ids:
-        wait_for(lambda: any(all(words in found for words in line) for found in bed.log(i).splitlines()),
-                 f"node {i} to log {line}")
+        try:
+            wait_for(lambda: any(all(words in found for words in line) for found in bed.log(i).splitlines()),
+                     f"node {i} to log {line}")
+        except AssertionError as error:
+            error.add_note("".join(f"\n--- node {node}\n{bed.log(node)[-3000:]}" for node in bed.nodes))
+            raise
 
 
 class Plain(unittest.TestCase):

@@ -158,7 +158,7 @@ class OtherTeam(unittest.TestCase):
         self.queue(self.billing, "bill/1", "bill/waiter")
         lost = self.billing.Acquire(session_id=self.billing.create_session(ttl_ms=600000), name="bill/lost").token
         self.billing.ForceRelease(name="bill/lost", token=lost, reason="stuck")
-        only_for_admins = "ListPlacedNames", "ListBusyClients"
+        only_for_admins = "ListPlacedNames", "ListBusyClients", "ListTeams"  # the last has no locks
         shown = {method.name: answer_of(self.billing, method, {})[1] for method in METHODS
                  if method.name.startswith("List") and method.name not in only_for_admins}
         for path in "/metrics", "/v1/Monitor":
