@@ -110,7 +110,16 @@ STORE_MUTANTS = {
     ],
     ("postgresql.sql", "first_claims.PostgreSQL"): [
         ("PERFORM fencelock.await_readers(claim.resource);", "", "a first claim overtakes a reader"),
+        ("PERFORM pg_advisory_xact_lock_shared(fencelock.first_claims_lock(claim.resource));", "",
+         "a reader misses a first claim that is not committed"),
         ("is_first := FOUND;", "is_first := true;", "a reader misses the first claim"),
+    ],
+    ("postgresql.sql", "several_claims.PostgreSQL"): [
+        ("IF fencelock.is_bypassed() THEN", "IF true THEN", "a setting bypasses the guards"),
+        ("FOR UPDATE SKIP LOCKED", "FOR UPDATE", "a timeout names no resource"),
+    ],
+    ("mysql.sql", "several_claims.MariaDB"): [
+        ("ELSEIF @@autocommit THEN", "ELSEIF FALSE THEN", "a list of claims needs no transaction"),
     ],
     ("mysql.sql", "snapshots.MariaDB"): [
         ("ELSEIF seen IS NOT NULL THEN", "ELSEIF FALSE THEN", "a shared check accepts an old snapshot"),

@@ -87,7 +87,7 @@ BEGIN
                 AND Routine_name IN (SELECT kit.routine_name FROM information_schema.routines kit
                     WHERE kit.routine_schema = DATABASE() AND kit.routine_name IN (
                         'fencelock_claim', 'fencelock_claim_slot', 'fencelock_check', 'fencelock_check_shared',
-                        'fencelock_join', 'fencelock_require_transaction'));
+                        'fencelock_claim_all', 'fencelock_join', 'fencelock_require_transaction'));
         CALL fencelock_restore_grants(); -- if it must fail, then before anything is dropped
     END IF;
 END //
@@ -394,15 +394,31 @@ BEGIN
     CALL fencelock_warn_of_autocommit();
 END //
 
+-- Reads MariaDB's settings directly, because information_schema takes a hundred times as long. A
+-- procedure cannot name a variable that the server lacks, so the load chooses the names. Servers
+-- before 10.6.2 cannot create a procedure in this way.
+SET @fencelock_create = 'DO 0' /*M!100602 , @fencelock_create = (SELECT CONCAT(
+        'CREATE OR REPLACE PROCEDURE fencelock_read_switches(OUT switched_on VARBINARY(255)) SQL SECURITY DEFINER ',
+        'SET switched_on = CONCAT_WS(SPACE(1), ',
+        GROUP_CONCAT('IF(@@global.', variable_name, ', ', QUOTE(LOWER(variable_name)), ', NULL)'), ')')
+    FROM information_schema.global_variables WHERE variable_name IN ('wsrep_on',
+        IF(EXISTS (SELECT 1 FROM information_schema.global_variables WHERE variable_name = 'transaction_read_only'),
+           'transaction_read_only', 'tx_read_only'))) */ //
+/*M! EXECUTE IMMEDIATE @fencelock_create */ /*!80000 DO 0 */ //
+
 -- A reader's row lock stops only the claims on its own server. Fails if others can take claims,
 -- unless the session promises that all holders use this one: SET @fencelock_one_server = 1.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_require_one_server */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_require_one_server() SQL SECURITY DEFINER
 BEGIN
     DECLARE switched_on VARBINARY(255);
+    -- The procedure is missing, or names a variable that an upgrade of the server has removed.
+    DECLARE CONTINUE HANDLER FOR 1193, 1305, 1457
+        /*M! SELECT GROUP_CONCAT(LOWER(variable_name)) INTO switched_on FROM information_schema.global_variables
+            WHERE variable_name IN ('tx_read_only', 'transaction_read_only', 'wsrep_on') AND variable_value = 'ON' */
+        /*!80000 RESIGNAL */;
 
-    /*M! SELECT GROUP_CONCAT(LOWER(variable_name)) INTO switched_on FROM information_schema.global_variables
-        WHERE variable_name IN ('tx_read_only', 'transaction_read_only', 'wsrep_on') AND variable_value = 'ON' */
+    /*M! CALL fencelock_read_switches(switched_on) */
     /*!80000 SET switched_on = IF(@@global.transaction_read_only, 'transaction_read_only', NULL) */;
     IF CONCAT(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only OR switched_on LIKE '%read_only%' THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32005,
@@ -532,6 +548,130 @@ BEGIN
 
     SAVEPOINT fencelock_probe;
     RELEASE SAVEPOINT fencelock_probe;
+END //
+
+-- ---- All claims of a transaction in one call ----
+
+-- Parses one entry of the list that fencelock_claim_all() takes.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_read_claim */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_read_claim(
+    entry BLOB, OUT kind BLOB, OUT token BIGINT, OUT resource BLOB) SQL SECURITY DEFINER
+BEGIN
+    DECLARE digits BLOB DEFAULT SUBSTRING_INDEX(SUBSTRING(entry, 3), ' ', 1);
+
+    SET kind = LEFT(entry, 1), token = digits, resource = UNHEX(SUBSTRING(entry, LENGTH(digits) + 4));
+    IF (LEFT(entry, 2) IN ('x ', 's ', 'c ') AND token > 0 AND CAST(token AS BINARY) = digits
+        AND LENGTH(resource) BETWEEN 1 AND 512) IS NOT TRUE THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: each claim needs x, s or c, a token above 0, up to 512 bytes in hex, and a comma';
+    END IF;
+END //
+
+-- Makes each claim of the list. An error ends with the number of its claim.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_walk_claims */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_walk_claims(
+    claims LONGBLOB, may_have_read BOOLEAN) SQL SECURITY DEFINER
+BEGIN
+    DECLARE entry, kind, the_resource BLOB;
+    DECLARE own_token BIGINT;
+    DECLARE entry_at INT DEFAULT 1;
+    DECLARE entry_number, condition_number, error_code INT DEFAULT 0;
+    DECLARE message VARCHAR(128);
+    DECLARE EXIT HANDLER FOR 1205, 32001 BEGIN
+        GET /*!80000 STACKED */ DIAGNOSTICS condition_number = NUMBER;
+        WHILE condition_number > 0 AND error_code NOT IN (1205, 32001) DO -- MariaDB adds notes after the error
+            GET /*!80000 STACKED */ DIAGNOSTICS CONDITION condition_number
+                error_code = MYSQL_ERRNO, message = MESSAGE_TEXT;
+            SET condition_number = condition_number - 1;
+        END WHILE;
+        SET message = CONCAT(LEFT(message, 112), ' (claim ', entry_number, ')');
+        RESIGNAL SET MESSAGE_TEXT = message;
+    END;
+
+    WHILE entry_at <= LENGTH(claims) DO
+        SET entry = SUBSTRING(claims, entry_at, LOCATE(',', claims, entry_at) - entry_at),
+            entry_at = entry_at + LENGTH(entry) + 1, entry_number = entry_number + 1;
+        CALL fencelock_read_claim(entry, kind, own_token, the_resource);
+        IF kind = 'c' THEN
+            CALL fencelock_check(the_resource, own_token);
+        ELSEIF may_have_read THEN
+            CALL fencelock_join(the_resource, own_token, kind = 's');
+        ELSEIF kind = 's' THEN
+            CALL fencelock_check_shared(the_resource, own_token);
+        ELSE
+            CALL fencelock_claim(the_resource, own_token);
+        END IF;
+    END WHILE;
+END //
+
+-- Fails if a transaction has begun, or has used a table.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_require_idle */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_require_idle() SQL SECURITY DEFINER
+BEGIN
+    DECLARE is_active BOOLEAN DEFAULT FALSE;
+    DECLARE CONTINUE HANDLER FOR 1568 SET is_active = TRUE;
+
+    -- MySQL has no such variable, but refuses to set the mode of an active transaction.
+    /*M! SET is_active = @@in_transaction */
+    /*!80000 IF @@transaction_read_only THEN SET TRANSACTION READ ONLY; ELSE SET TRANSACTION READ WRITE; END IF */;
+    IF is_active THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32009,
+            MESSAGE_TEXT = 'fencelock: a transaction is already open; COMMIT or ROLLBACK first';
+    END IF;
+END //
+
+-- What the packages call, so that any number of claims takes one round trip. Fails outside a transaction.
+--
+-- claims   For each one: x (claim), s (shared check) or c (check), the token, the resource in hex, and a
+--          comma, as in 'x 417 696e76,s 418 6162,'. Sort them by resource, or transactions can deadlock.
+-- wait_ms  The longest wait for each row, rounded up to seconds. A shorter limit of the session stays.
+--          NULL adds no limit.
+-- step     join     claims in a transaction that may have read, like fencelock_join()
+--          resumed  does the same, and marks the transaction with a savepoint
+--          begun    claims in a transaction that has not read, and marks it
+--          first    does the same, but refuses a transaction that is already active
+--          last     fails unless the mark is still there, which proves that the transaction has not
+--                   ended in between, and then claims
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_all */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_all(
+    claims LONGBLOB, wait_ms BIGINT, step VARBINARY(16)) SQL SECURITY DEFINER
+BEGIN
+    DECLARE usual_wait BIGINT UNSIGNED DEFAULT @@innodb_lock_wait_timeout;
+    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
+        IF wait_ms IS NOT NULL THEN
+            SET innodb_lock_wait_timeout = usual_wait;
+        END IF;
+        RESIGNAL;
+    END;
+
+    IF claims IS NULL OR step IS NULL OR step NOT IN ('join', 'resumed', 'begun', 'first', 'last') THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: the call needs a list of claims, and the step join, resumed, begun, first or last';
+    END IF;
+    IF step = 'first' THEN
+        CALL fencelock_require_idle();
+    END IF;
+    IF step = 'last' THEN
+        BEGIN
+            DECLARE EXIT HANDLER FOR 1305 SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32010,
+                MESSAGE_TEXT = 'fencelock: the transaction that made the claims has ended; ROLLBACK';
+            RELEASE SAVEPOINT fencelock_work;
+        END;
+    ELSEIF @@autocommit THEN
+        CALL fencelock_require_transaction();
+    END IF;
+    IF wait_ms IS NOT NULL THEN
+        -- KILL QUERY runs no handler. The client can then restore the limit from this variable.
+        SET @fencelock_wait = usual_wait,
+            innodb_lock_wait_timeout = CAST(LEAST(usual_wait, GREATEST(CEILING(wait_ms / 1000), 1)) AS UNSIGNED);
+    END IF;
+    CALL fencelock_walk_claims(claims, step IN ('join', 'resumed'));
+    IF wait_ms IS NOT NULL THEN
+        SET innodb_lock_wait_timeout = usual_wait;
+    END IF;
+    IF step IN ('resumed', 'begun', 'first') THEN
+        SAVEPOINT fencelock_work;
+    END IF;
 END //
 
 DELIMITER ;

@@ -154,21 +154,39 @@ BEGIN
 END
 $$;
 
--- For each counted lock, the resource of one slot that this transaction has fenced. This only tells
+-- The setting that has this transaction's notes of one kind about a resource. A new note rewrites its
+-- whole setting, so the notes are spread over many. Their number is limited, because a connection
+-- never frees a setting.
+CREATE OR REPLACE FUNCTION fencelock.notes_of(kind text, resource text) RETURNS text
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT 'fencelock.' || kind || '_' || (hashtext(resource COLLATE "C") & 255)::text
+$$;
+
+-- For a counted lock, the resource of one slot that this transaction has fenced. This only tells
 -- demand() which row to read: reading all slots would make serializable holders conflict.
-CREATE OR REPLACE FUNCTION fencelock.noted_slots() RETURNS jsonb
+CREATE OR REPLACE FUNCTION fencelock.noted_slot(resource text) RETURNS text
 LANGUAGE sql STABLE AS $$
-    SELECT coalesce(nullif(current_setting('fencelock.slots', true), '')::jsonb, jsonb_build_object())
+    SELECT nullif(current_setting(fencelock.notes_of('slots', resource), true), '')::jsonb ->> resource
 $$;
 
 CREATE OR REPLACE FUNCTION fencelock.note_slot(resource text) RETURNS void
 LANGUAGE plpgsql AS $$
+DECLARE
+    lock_name text := split_part(resource, chr(31), 1);
+    setting   text := fencelock.notes_of('slots', lock_name);
+    notes     jsonb := coalesce(nullif(current_setting(setting, true), '')::jsonb, jsonb_build_object());
 BEGIN
     IF resource ~ (chr(31) || '[0-9]+$') THEN
-        PERFORM set_config('fencelock.slots',
-            (fencelock.noted_slots() || jsonb_build_object(split_part(resource, chr(31), 1), resource))::text, true);
+        PERFORM set_config(setting, (notes || jsonb_build_object(lock_name, resource))::text, true);
     END IF;
 END
+$$;
+
+-- All those notes. The kit does not call this, but keeps each released function, because grants name them.
+CREATE OR REPLACE FUNCTION fencelock.noted_slots() RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+    SELECT coalesce(jsonb_object_agg(key, value), jsonb_build_object()) FROM generate_series(0, 255) n,
+        jsonb_each(nullif(current_setting('fencelock.slots_' || n, true), '')::jsonb)
 $$;
 
 -- The last rows that this serializable transaction has added to the fence. is_claimed() reads them by
@@ -197,9 +215,10 @@ BEGIN
 END
 $$;
 
--- Fails with FL001 if a slot of the resource has a higher token. Sees only committed permits.
+-- Fails with FL001 if a slot of the resource has a higher token. Sees only committed permits. The
+-- caller turns enable_seqscan off, because a scan would make serializable claims conflict.
 CREATE OR REPLACE FUNCTION fencelock.refuse_after_permit(resource text, token bigint) RETURNS void
-LANGUAGE plpgsql SET enable_seqscan = off AS $$ -- a scan would make serializable claims conflict
+LANGUAGE plpgsql AS $$
 BEGIN
     IF strpos(resource, chr(31)) > 0 THEN -- a slot has no slots
         RETURN;
@@ -228,15 +247,37 @@ EXCEPTION WHEN SQLSTATE 'FL000' THEN -- the rollback of this block releases the 
 END
 $$;
 
+-- A first claim shares this lock until its transaction ends, so that readers can tell cheaply that none
+-- is open. Resources have only 32 such locks between them, because the server has little room.
+CREATE OR REPLACE FUNCTION fencelock.first_claims_lock(resource text) RETURNS bigint
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT 7378424937698845547 + 1 + (fencelock.readers_lock(resource) & 31)
+$$;
+
+CREATE OR REPLACE FUNCTION fencelock.may_have_open_first_claim(resource text) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+    is_free boolean;
+BEGIN
+    BEGIN
+        is_free := pg_try_advisory_xact_lock(fencelock.first_claims_lock(resource));
+        RAISE SQLSTATE 'FL000';
+    EXCEPTION WHEN SQLSTATE 'FL000' THEN -- the rollback of this block releases the lock
+    END;
+    RETURN NOT is_free;
+END
+$$;
+
 -- Makes the resource's first claim wait for this transaction. Returns false if it is too late for that.
 CREATE OR REPLACE FUNCTION fencelock.delay_first_claim(resource text) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
     note     text := format('(%s)', fencelock.readers_lock(resource));
+    setting  text := fencelock.notes_of('delayed', resource);
     is_first boolean;
 BEGIN
     -- A first claim may be waiting for this transaction by now, so the insert below would deadlock.
-    IF strpos(current_setting('fencelock.delayed', true), note) > 0 THEN
+    IF strpos(current_setting(setting, true), note) > 0 THEN
         RETURN true;
     END IF;
     PERFORM pg_advisory_xact_lock_shared(fencelock.readers_lock(resource));
@@ -244,25 +285,71 @@ BEGIN
     IF current_setting('transaction_isolation') = 'serializable' THEN
         RETURN true;
     END IF;
-    -- Only an insert waits for a claim that is not committed, and fails if the snapshot lacks one that is.
-    BEGIN
-        INSERT INTO fencelock.fence (resource, token) VALUES (delay_first_claim.resource, 1)
-            ON CONFLICT ON CONSTRAINT fence_pkey DO NOTHING;
-        is_first := FOUND;
-        RAISE SQLSTATE 'FL000';
-    EXCEPTION WHEN SQLSTATE 'FL000' THEN -- undoes the insert
-    END;
+    IF current_setting('transaction_isolation') = 'read committed'
+        AND NOT fencelock.may_have_open_first_claim(resource) THEN
+        -- This new snapshot has each earlier claim, and a later one will wait for this transaction.
+        PERFORM FROM fencelock.fence f WHERE f.resource = delay_first_claim.resource COLLATE "default";
+        is_first := NOT FOUND;
+    ELSE
+        -- Only an insert waits for a claim that is not committed, and fails if the snapshot lacks one that is.
+        BEGIN
+            INSERT INTO fencelock.fence (resource, token) VALUES (delay_first_claim.resource, 1)
+                ON CONFLICT ON CONSTRAINT fence_pkey DO NOTHING;
+            is_first := FOUND;
+            RAISE SQLSTATE 'FL000';
+        EXCEPTION WHEN SQLSTATE 'FL000' THEN -- undoes the insert
+        END;
+    END IF;
     IF is_first THEN
-        PERFORM set_config('fencelock.delayed', concat(current_setting('fencelock.delayed', true), note), true);
+        PERFORM set_config(setting, concat(current_setting(setting, true), note), true);
     END IF;
     RETURN is_first;
 END
 $$;
 
+-- PostgreSQL's error for a lock timeout does not say which row was locked. A statement that claims
+-- several resources can set fencelock.several to 'on', and the error then names the resource. That
+-- takes a subtransaction, so claims avoid it if they can lock their row without waiting.
+CREATE OR REPLACE FUNCTION fencelock.lock_at_once(resource text, is_shared boolean) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    -- The search for a missing row would conflict with the first claims of other resources.
+    IF current_setting('transaction_isolation') = 'serializable' THEN
+        RETURN false;
+    ELSIF is_shared THEN
+        PERFORM FROM fencelock.fence f WHERE f.resource = $1 COLLATE "default" FOR SHARE SKIP LOCKED;
+    ELSE
+        PERFORM FROM fencelock.fence f WHERE f.resource = $1 COLLATE "default" FOR UPDATE SKIP LOCKED;
+    END IF;
+    RETURN FOUND;
+END
+$$;
+
+-- A claim or a shared check whose timeout names the resource.
+CREATE OR REPLACE FUNCTION fencelock.wait_by_name(resource text, token bigint, is_shared boolean) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    before bigint;
+BEGIN
+    PERFORM set_config('fencelock.several', '', true);
+    IF is_shared THEN
+        PERFORM fencelock.check_shared(resource, token);
+    ELSE
+        before := fencelock.claim(resource, token);
+    END IF;
+    PERFORM set_config('fencelock.several', 'on', true);
+    RETURN before;
+EXCEPTION WHEN lock_not_available THEN
+    RAISE EXCEPTION 'fencelock: lock timeout at the fence of "%"', resource USING ERRCODE = 'lock_not_available';
+END
+$$;
+
 -- claim() may have another owner.
-GRANT EXECUTE ON FUNCTION fencelock.apply_idle_timeout, fencelock.noted_slots, fencelock.note_slot,
+GRANT EXECUTE ON FUNCTION fencelock.apply_idle_timeout, fencelock.notes_of, fencelock.noted_slot,
+    fencelock.noted_slots, fencelock.note_slot, fencelock.lock_at_once, fencelock.wait_by_name,
     fencelock.noted_rows, fencelock.note_row, fencelock.idle_timeout_ms, fencelock.refuse_after_permit,
-    fencelock.readers_lock, fencelock.await_readers, fencelock.delay_first_claim TO PUBLIC;
+    fencelock.readers_lock, fencelock.await_readers, fencelock.delay_first_claim,
+    fencelock.first_claims_lock, fencelock.may_have_open_first_claim TO PUBLIC;
 
 -- Stores `token` for the resource, or fails if a higher token has been seen. Returns the previous
 -- token (NULL: none).
@@ -276,22 +363,40 @@ BEGIN
         RAISE EXCEPTION 'fencelock: claim() needs a resource and a token above 0'
             USING ERRCODE = 'invalid_parameter_value';
     END IF;
-    PERFORM fencelock.apply_idle_timeout(), fencelock.note_slot(claim.resource);
-    -- Waits for a concurrent insert of the same row.
-    INSERT INTO fencelock.fence AS f (resource, token) VALUES (claim.resource, claim.token)
-        ON CONFLICT ON CONSTRAINT fence_pkey DO NOTHING RETURNING f.ctid INTO address;
-    IF FOUND THEN
-        IF current_setting('transaction_isolation') = 'serializable' THEN
-            PERFORM fencelock.note_row(address);
+    IF current_setting('fencelock.several', true) = 'on' THEN
+        IF NOT fencelock.lock_at_once(claim.resource, false) THEN
+            RETURN fencelock.wait_by_name(claim.resource, claim.token, false);
         END IF;
-        PERFORM fencelock.await_readers(claim.resource);
-        PERFORM fencelock.refuse_after_permit(claim.resource, claim.token);
-        RETURN NULL;
     END IF;
-    SELECT f.token INTO before FROM fencelock.fence f WHERE f.resource = claim.resource COLLATE "default" FOR UPDATE;
-    IF before IS NULL THEN -- the row was just deleted, and with it the highest token: accept nothing
-        RAISE EXCEPTION 'fencelock: the fence row of "%" was deleted concurrently', claim.resource
-            USING ERRCODE = 'serialization_failure', HINT = 'Repeat the transaction.';
+    -- A condition costs much less than a PERFORM, which runs a query.
+    IF fencelock.idle_timeout_ms() > 0 THEN
+        PERFORM fencelock.apply_idle_timeout();
+    END IF;
+    IF strpos(claim.resource, chr(31)) > 0 THEN
+        PERFORM fencelock.note_slot(claim.resource);
+    END IF;
+    -- In a serializable transaction, the search for a missing row would conflict with other first claims.
+    IF current_setting('transaction_isolation') <> 'serializable' THEN
+        SELECT f.token INTO before FROM fencelock.fence f WHERE f.resource = claim.resource COLLATE "default" FOR UPDATE;
+    END IF;
+    IF before IS NULL THEN
+        -- Waits for a concurrent insert of the same row.
+        INSERT INTO fencelock.fence AS f (resource, token) VALUES (claim.resource, claim.token)
+            ON CONFLICT ON CONSTRAINT fence_pkey DO NOTHING RETURNING f.ctid INTO address;
+        IF FOUND THEN
+            IF current_setting('transaction_isolation') = 'serializable' THEN
+                PERFORM fencelock.note_row(address);
+            END IF;
+            PERFORM pg_advisory_xact_lock_shared(fencelock.first_claims_lock(claim.resource));
+            PERFORM fencelock.await_readers(claim.resource);
+            PERFORM fencelock.refuse_after_permit(claim.resource, claim.token);
+            RETURN NULL;
+        END IF;
+        SELECT f.token INTO before FROM fencelock.fence f WHERE f.resource = claim.resource COLLATE "default" FOR UPDATE;
+        IF before IS NULL THEN -- the row was just deleted, and with it the highest token: accept nothing
+            RAISE EXCEPTION 'fencelock: the fence row of "%" was deleted concurrently', claim.resource
+                USING ERRCODE = 'serialization_failure', HINT = 'Repeat the transaction.';
+        END IF;
     END IF;
     IF before > claim.token THEN
         PERFORM fencelock.refuse(claim.resource, claim.token, before);
@@ -345,7 +450,15 @@ BEGIN
             USING ERRCODE = 'read_only_sql_transaction',
                   HINT = 'The check must lock the fence row: use BEGIN READ WRITE on the primary.';
     END IF;
-    PERFORM fencelock.apply_idle_timeout();
+    IF current_setting('fencelock.several', true) = 'on' THEN
+        IF NOT fencelock.lock_at_once(check_shared.resource, true) THEN
+            PERFORM fencelock.wait_by_name(check_shared.resource, check_shared.token, true);
+            RETURN;
+        END IF;
+    END IF;
+    IF fencelock.idle_timeout_ms() > 0 THEN
+        PERFORM fencelock.apply_idle_timeout();
+    END IF;
     SELECT f.token INTO seen FROM fencelock.fence f WHERE f.resource = check_shared.resource COLLATE "default" FOR SHARE;
     IF seen IS NULL AND NOT fencelock.delay_first_claim(check_shared.resource) THEN
         SELECT f.token INTO seen FROM fencelock.fence f WHERE f.resource = check_shared.resource COLLATE "default" FOR SHARE;
@@ -376,7 +489,7 @@ DECLARE
     slot text;
 BEGIN
     IF fencelock.noted_rows() IS NOT NULL THEN
-        IF ARRAY[resource, fencelock.noted_slots() ->> resource] && ARRAY(SELECT f.resource FROM fencelock.fence f
+        IF ARRAY[resource, fencelock.noted_slot(resource)] && ARRAY(SELECT f.resource FROM fencelock.fence f
                 WHERE f.ctid = ANY (fencelock.noted_rows())
                     AND (f.checked_in, f.checked_at) = (txid_current(), now())) THEN
             RETURN true;
@@ -387,7 +500,7 @@ BEGIN
     IF FOUND THEN
         RETURN true;
     END IF;
-    slot := fencelock.noted_slots() ->> resource;
+    slot := fencelock.noted_slot(resource);
     RETURN slot IS NOT NULL AND fencelock.is_claimed(slot);
 END
 $$;
@@ -616,6 +729,7 @@ BEGIN
                       || 'owner of the kit, or as a separate role with INSERT on fencelock.bypass.';
     END IF;
     INSERT INTO fencelock.bypass DEFAULT VALUES ON CONFLICT DO NOTHING;
+    PERFORM set_config('fencelock.may_bypass', 'on', true); -- only tells guard() what to ask first
 END
 $$;
 
@@ -646,7 +760,17 @@ DECLARE
     new_key    text[];
     is_claimed boolean;
 BEGIN
-    IF TG_LEVEL = 'ROW' AND TG_NARGS <> 1 THEN
+    IF current_setting('fencelock.may_bypass', true) = 'on' THEN
+        IF fencelock.is_bypassed() THEN
+            IF TG_OP = 'DELETE' THEN
+                RETURN OLD;
+            END IF;
+            RETURN NEW;
+        END IF;
+    END IF;
+    IF TG_LEVEL = 'ROW' AND TG_NARGS = 1 THEN
+        is_claimed := fencelock.is_claimed(TG_ARGV[0]);
+    ELSIF TG_LEVEL = 'ROW' THEN
         IF TG_OP <> 'INSERT' THEN
             old_key := fencelock.key_of(OLD, TG_ARGV[1]);
         END IF;

@@ -43,6 +43,11 @@ class PostgreSQL(PostgresSuite, unittest.TestCase):
         for slot in range(3):
             self.sql("SELECT fencelock.claim_slot('gpu', %s, 9)", slot, on=self.open_without_waiting())
 
+    def test_a_reader_of_a_name_without_a_claim_writes_nothing(self):
+        reader = self.open_transaction()
+        self.fence("check_shared", "a", 2, on=reader)
+        self.assertEqual(self.sql("SELECT txid_current_if_assigned()", on=reader), [None])
+
     def test_a_reader_checks_again_while_the_first_claim_waits_for_it(self):
         reader = self.open_transaction()
         self.fence("check_shared", "a", 2, on=reader)
@@ -71,6 +76,6 @@ class PostgreSQL(PostgresSuite, unittest.TestCase):
         self.claim("a", 3)
         self.assert_fails("40001", "SELECT fencelock.check_shared('a', 4)", on=reader)
 
-    def test_first_claims_keep_no_advisory_lock(self):
-        self.sql("SELECT fencelock.claim('a' || n, 1) FROM generate_series(1, 3) n", on=self.open_transaction())
-        self.assertEqual(self.sql("SELECT 1 FROM pg_locks WHERE locktype = 'advisory'"), [])
+    def test_first_claims_keep_a_bounded_number_of_advisory_locks(self):
+        self.sql("SELECT fencelock.claim(n::text, 1) FROM generate_series(1, 1000) n", on=self.open_transaction())
+        self.assertLessEqual(len(self.sql("SELECT 1 FROM pg_locks WHERE locktype = 'advisory'")), 32)
