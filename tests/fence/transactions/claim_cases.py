@@ -2,6 +2,7 @@
 import contextlib
 import time
 
+import databases
 from rig import wait_for
 
 BLOCKED = "fence BLOCKED"
@@ -123,6 +124,21 @@ class ClaimCases(Blocking):
     def test_outside_a_transaction_a_claim_is_refused(self):
         if not self.driver.startswith("sqlalchemy"):  # which begins one
             self.expect("fence NO_TRANSACTION", "claim", "a", "")
+
+    def test_the_error_of_several_claims_names_the_one_that_has_failed(self):
+        for key in "xyz":
+            self.player.ask("grant", key, f"{self.name}/{key}", 5)
+        if self.database.name in ("postgresql", "mysql"):
+            with self.paused_holder(f"{self.name}/y"):
+                self.transaction()
+                self.expect(BLOCKED, "claim", "x,y,z", 50)
+                others = ".*" * databases.HAS_RELEASED_KITS  # with which the error lists all three
+                self.expect(f"{others}{self.name}/y{others}: the claim timed out.*", "last_refusal")
+                self.expect("thrown", "throw")
+        self.database.claim(f"{self.name}/y", 6)
+        self.transaction()
+        self.expect("lost", "claim", "x,y,z", "")
+        self.expect(f"{self.name}/y: .*namely 6", "last_loss")
 
     def test_a_blocked_claim_fails_and_the_timeouts_stay(self):
         change, show = {

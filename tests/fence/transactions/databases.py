@@ -13,7 +13,8 @@ from fence.stores.mysql_servers import CurrentMariaDB, MySQL
 from releases import released
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-KITS = pathlib.Path(released.source(released.commits()[-1]) if os.environ.get("RELEASED_KITS") else ROOT, "fence")
+HAS_RELEASED_KITS = bool(os.environ.get("RELEASED_KITS"))
+KITS = pathlib.Path(released.source(released.commits()[-1]) if HAS_RELEASED_KITS else ROOT, "fence")
 MYSQL_SERVERS = {"mariadb": MariaDB, "current_mariadb": CurrentMariaDB, "mysql": MySQL}
 
 

@@ -52,6 +52,15 @@ foreach language, player : players + {
         suite: ['fence', 'long'], timeout: 300)
 endforeach
 
+# The round trips that a fence adds with each driver.
+foreach language : ['python']
+    test('round_trips_' + language, python,
+        args: [files('play.py'), 'trips', language, players[language][0]],
+        env: python_environment,
+        depends: [players[language][1], fencelock_tool, fencelockd],
+        suite: 'fence', timeout: 300)
+endforeach
+
 # The other servers that speak MySQL's protocol.
 foreach server, languages : {'mysql': ['python', 'go'], 'current_mariadb': ['python']}
     foreach language : languages

@@ -1,8 +1,8 @@
 """Plays cases.py and the page's examples through each driver of a language, with real databases and locks.
 
-    play.py fenced|claim|plain LANGUAGE COMMAND...
+    play.py fenced|claim|plain|trips LANGUAGE COMMAND...
 
-`claim` plays claim_cases.py instead, and `plain` its quick cases without a framework.
+`claim` plays claim_cases.py instead, and `plain` its quick cases without a framework. `trips` plays round_trips.py.
 The command starts the language's player; ONLY=TEXT selects tests by name.
 MYSQL_SERVER chooses among those of databases.py. RELEASED_KITS=1 loads the kits of the last release.
 
@@ -53,6 +53,7 @@ import cases
 import claim_cases
 import databases
 import plans
+import round_trips
 import session_cases
 from rig import Bed, Redis, tool, wait_for, within
 
@@ -325,6 +326,11 @@ def plain_plan(language):
             yield driver, name, [claim_cases.ClaimCases] + [Mysql2] * (driver == "mysql2/connection"), []
 
 
+def trips_plan(language):
+    for (driver, name), added in plans.of(language).ROUND_TRIPS.items():
+        yield driver, name, [type("Pinned", (round_trips.RoundTrips,), {"added": added})], []
+
+
 def suite_of(plan, language, stores, **shared):
     drivers = plans.of(language).DRIVERS + plans.of(language).CLAIMING
     played = {number for *_, examples in drivers for number in examples}
@@ -339,7 +345,7 @@ def suite_of(plan, language, stores, **shared):
 
 
 def main(part, language, *command):
-    plan = {"fenced": fenced_plan, "claim": claim_plan, "plain": plain_plan}[part]
+    plan = {"fenced": fenced_plan, "claim": claim_plan, "plain": plain_plan, "trips": trips_plan}[part]
     with contextlib.ExitStack() as stack:
         cluster, redis = stack.enter_context(Bed(nodes=1)), stack.enter_context(Redis())
         cluster.tool("run", "first", "--", "true", check=True)  # uses up token 1: assert_highest() needs a lower one

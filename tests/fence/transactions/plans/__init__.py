@@ -5,6 +5,7 @@
     VALIDITY_QUESTIONS  the player's commands that ask whether a lock is valid without getting an error
     CLAIMING    for claims: the driver, its stores, and the examples that it plays on PostgreSQL
     PLAIN       for the claims that `make test-extra` plays: the driver and its stores
+    ROUND_TRIPS for each driver and store: the round trips that a fenced call and a claim add. None: no such call
     EXAMPLES    optional: the code that those numbers refer to, in place of all examples of the page
 """
 import importlib
