@@ -16,6 +16,11 @@ FL_API int fl_acquire_eagerly(struct fl_client *client, const char *name,
 FL_API int fl_release_eagerly(struct fl_lock *lock, fl_released_callback done, void *ctx,
                               struct fl_error_info *error);
 
+/* For the exit of an interpreter, where no callback can run. Releases locks of any clients
+ * concurrently, so that they share commits, and waits for the answers. Stops waiting after the
+ * first timeout. */
+FL_API void fl_release_together(struct fl_lock *const *locks, size_t n_locks);
+
 /* For a client that serves several event loops. These forms first offer the answer to the caller's
  * loop: they write the pointer `ctx` to the non-blocking pipe `fd`. Read it, and pass it to
  * fl_take_offer(). `done` runs only if you do not take the answer: after 100 ms, or sooner, for

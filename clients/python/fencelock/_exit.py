@@ -80,13 +80,13 @@ class _ReleaseLocks:
 
     def __init__(self) -> None:
         self._handlers: Dict[int, Any] = _native.handlers
-        self._lib = lib
+        self._lib, self._pointer = lib, ctypes.c_void_p
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
-        for handler in self._handlers.copy().values() if is_finalizing() else ():
-            is_due = getattr(handler, "is_released_at_exit", False) and self._lib.fl_lock_remaining_ms(handler.result)
-            if is_due and self._lib.fl_release(handler.result, None) < 0:
-                return  # Give up after one failure, because each further release could take the whole timeout.
+        handlers = self._handlers.copy().values() if is_finalizing() else ()
+        due = [handler.result.pointer for handler in handlers
+               if getattr(handler, "is_released_at_exit", False) and self._lib.fl_lock_remaining_ms(handler.result)]
+        self._lib.fl_release_together((self._pointer * len(due))(*due), len(due))
 
 
 def install() -> None:

@@ -1,4 +1,5 @@
 """The package in programs that fork, get signals and exit."""
+import fencelock
 from case import Case
 
 
@@ -98,6 +99,18 @@ class Processes(Case):
         first = "import atexit; atexit.register(lambda: print(len(client.describe(name).holders)))"
         self.assertEqual(self.output("client.lock(name).acquire()", first), "1")
         self.assertEqual(self.tokens(), [])
+
+    def test_the_releases_of_the_exit_share_log_entries_in_each_cluster(self):
+        other = self.enterContext(fencelock.testing.Node())
+        observers = self.client, self.enterContext(fencelock.Client(other.endpoints))
+        before = self.output(f"""
+            clients = client, fencelock.Client({other.endpoints!r}, ttl=600, timeout=60)
+            held = [each.lock(f"{{name}}/{{i}}").acquire() for i in range(200) for each in clients]
+            print(*(each.describe(name).log_index for each in clients))
+            """)
+        for observer, index in zip(observers, before.split()):
+            self.assertFalse(any(observer.describe(f"{self.name}/{i}").holders for i in range(200)))
+            self.assertLess(observer.describe(self.name).log_index - int(index), 100)
 
     def test_a_program_that_clears_its_exit_functions_still_gets_callbacks(self):
         self.assertEqual(self.output("""
