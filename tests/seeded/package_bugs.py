@@ -54,11 +54,13 @@ GO_CLAIM = {
 
 PYTHON_CLAIM = {
     "_fence.py": [
-        ("accepts_stale_token", "raise own.lost(", "return  # "),
-        ("needs_no_transaction", "await self._require_transaction(store, execute, outside)", "pass"),
-        ("claims_first_name_only", "self.claims, may_have_read=True", "self.claims[:1], may_have_read=True"),
-        ("accepts_old_snapshot", "self.claims, may_have_read=True", "self.claims"),
+        ("needs_no_transaction", "store is POSTGRESQL and has_postgresql_transaction(self.connection)", "True"),
+        ("claims_first_name_only", "self.claims, Frame())", "self.claims[:1], Frame())"),
         ("writer_only_checks", 'token, mode == "shared")', "token, True)"),
+    ],
+    "_fence_sending.py": [
+        ("accepts_stale_token", "error, limit_ms)\n        raise\n    return True\n\n\nasync def send_to_mysql",
+         "error, limit_ms) if len(named) != 1 else None\n    return True\n\n\nasync def send_to_mysql"),
     ],
 }
 

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Optional,
 from ._arguments import Seconds, wrong_type
 from ._claim_connections import async_connection, blocking_connection, django_connection, refuse_pool
 from ._django_databases import watch_other_databases
-from ._fence import Execute, Fence, Grant, completed, run_blocking
+from ._fence import Fence, Grant, completed, run_blocking
+from ._fence_sending import Execute
 from ._fence_sqlalchemy import claim_in_session
 from ._fence_stores import store_named
 from ._fenced import kinds_of
@@ -67,7 +68,7 @@ def claim(execute: Union[Session, Connection, AlchemyConnection, Callable[[Liter
     function, vendor = blocking_connection(execute) or (execute, None)
     if not callable(function):
         raise wrong_type(execute, "execute", "a connection or a session, or a function that runs one statement")
-    fence = _noted(function, Fence(lock, resource, wait))
+    fence = _noted(execute, Fence(lock, resource, wait))
     fence.connection = execute
     if (connection := django_connection(execute)) is not None:
         watch_other_databases(connection)
@@ -93,7 +94,7 @@ async def _claim_async(execute: Any, lock: Union[Grant, Sequence[Grant]], store:
         await session.run_sync(claim, lock, store, resource, wait=wait)
     elif connection := async_connection(execute):
         function, vendor = connection
-        fence = _noted(function, Fence(lock, resource, wait))
+        fence = _noted(execute, Fence(lock, resource, wait))
         fence.connection = execute
         await fence.join(store_named(store or vendor, "store"), function)
     elif callable(execute):
@@ -107,9 +108,9 @@ async def _claim_async(execute: Any, lock: Union[Grant, Sequence[Grant]], store:
 def _noted(execute: object, fence: Fence) -> Fence:
     """Returns `fence`, after noting its holds in the SQLAlchemy transaction that `execute` uses.
 
-    The transaction is known only if `execute` is a method of a SQLAlchemy connection.
+    The transaction is known only if `execute` is a SQLAlchemy connection, or one of its methods.
     """
-    owner: Any = getattr(execute, "__self__", None)
+    owner: Any = getattr(execute, "__self__", execute)
     if "sqlalchemy.AsyncConnection" in kinds_of(owner):
         owner = owner.sync_connection
     if "sqlalchemy.Connection" in kinds_of(owner):

@@ -8,8 +8,9 @@ from functools import partial
 from typing import Any, Callable, Optional, Tuple
 
 from ._errors import InvalidType
-from ._fence import Execute
+from ._fence_connections import alchemy_execute
 from ._fence_drivers import psycopg_execute, psycopg_execute_async
+from ._fence_sending import Execute
 from ._fenced import kinds_of
 
 _DJANGO = {"django.BaseDatabaseWrapper", "django.ConnectionProxy"}
@@ -27,7 +28,7 @@ def blocking_connection(given: Any) -> Optional[Tuple[Callable[[str], object], s
         if kind in _DJANGO:
             return partial(_execute_on_cursor, given), given.vendor
         if kind == "sqlalchemy.Connection":
-            return given.exec_driver_sql, given.dialect.name
+            return partial(alchemy_execute, given), given.dialect.name
         if kind == "psycopg.Connection":
             return partial(psycopg_execute, given), "postgresql"
         if kind in _STORES:
@@ -38,7 +39,7 @@ def blocking_connection(given: Any) -> Optional[Tuple[Callable[[str], object], s
 def async_connection(given: Any) -> Optional[Tuple[Execute, str]]:
     for kind in kinds_of(given):
         if kind == "sqlalchemy.AsyncConnection":
-            return given.exec_driver_sql, given.dialect.name
+            return partial(alchemy_execute, given), given.dialect.name
         if kind == "psycopg.AsyncConnection":
             return partial(psycopg_execute_async, given), "postgresql"
         if kind in ("asyncpg.Connection", "asyncpg.PoolConnectionProxy"):

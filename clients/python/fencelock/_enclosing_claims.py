@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING, Any, Iterator, Optional, Tuple
 from ._context import WorkVariable
 
 if TYPE_CHECKING:
-    from ._fence import Claim, Fence
+    from ._fence import Fence
+    from ._fence_sending import Claim
 
 BRIEF_WAIT_MS = 100
 

@@ -10,11 +10,16 @@ from __future__ import annotations
 
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
-from typing import Any, AsyncIterator, Callable, Iterator
+from importlib import import_module
+from typing import Any, AsyncIterator, Callable, Coroutine, Iterator, Tuple
 
 from ._errors import FenceError
-from ._fence import Fence, in_transaction
-from ._fence_stores import MYSQL, POSTGRESQL, SQLITE
+from ._fence import Fence, MysqlStart, in_transaction, run_blocking
+from ._fence_connections import is_in_pipeline
+from ._fence_sending import Execute
+from ._fence_stores import MYSQL, MYSQL_ALREADY_OPEN, POSTGRESQL, SQLITE
+
+_Step = Callable[[Execute], Coroutine[Any, Any, None]]
 
 _PQTRANS_BUSY = (1, 2, 3)  # The transaction states ACTIVE, INTRANS and INERROR of libpq.
 _STATUS_READY = 1  # psycopg 2's status for a connection without a transaction.
@@ -65,10 +70,12 @@ async def psycopg_execute_async(connection: Any, sql: str) -> None:
 def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     execute = partial(psycopg_execute, connection)
     _require_idle(connection)
+    transaction, begin, end = _psycopg_steps(connection, fence, "Transaction")
     try:
-        # Inside connection.transaction(), psycopg forbids commit().
-        with connection.transaction(), fence.around_work(POSTGRESQL, execute):
+        with transaction:
+            run_blocking(begin, execute)
             yield connection
+            run_blocking(end, execute)
     except BaseException:
         if _is_busy(connection):  # The transaction is still open, so the rollback has failed.
             connection.close()
@@ -79,31 +86,89 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
 async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncIterator[Any]:
     execute = partial(psycopg_execute_async, connection)
     _require_idle(connection)
+    transaction, begin, end = _psycopg_steps(connection, fence, "AsyncTransaction")
     try:
-        async with connection.transaction():
-            await fence.before_work(POSTGRESQL, execute)
+        async with transaction:
+            await begin(execute)
             yield connection
-            await fence.after_work(POSTGRESQL, execute)
+            await end(execute)
     except BaseException:
         if _is_busy(connection):  # psycopg 3.1.7 cannot roll back if the task was cancelled during a statement
             await connection.close()
         raise
 
 
+def _psycopg_steps(connection: Any, fence: Fence, kind: str) -> Tuple[Any, _Step, _Step]:
+    """Returns a transaction block of psycopg, and the steps before and after the work.
+
+    Inside its block, psycopg forbids commit(), and rolls back after an error. The block leaves BEGIN and COMMIT to the
+    steps, which send them with the claims. If a release of psycopg renames the two methods, it will send each of these
+    statements again, which PostgreSQL ignores.
+    """
+    if is_in_pipeline(connection):
+        return connection.transaction(), partial(fence.before_work, POSTGRESQL), partial(fence.after_work, POSTGRESQL)
+    transaction = getattr(import_module("psycopg"), kind)(connection)
+    transaction._get_enter_commands = transaction._get_commit_commands = tuple
+    begin = [_psycopg_begin(connection)] if connection.autocommit else []  # Otherwise psycopg sends it.
+    return transaction, partial(fence.begin_postgresql, begin=begin), fence.commit_postgresql
+
+
+def _psycopg_begin(connection: Any) -> str:
+    words = ["BEGIN"]
+    if connection.isolation_level is not None:
+        words.append(f"ISOLATION LEVEL {connection.isolation_level.name.replace('_', ' ')}")
+    if connection.read_only is not None:
+        words.append("READ ONLY" if connection.read_only else "READ WRITE")
+    if connection.deferrable is not None:
+        words.append("DEFERRABLE" if connection.deferrable else "NOT DEFERRABLE")
+    return " ".join(words)
+
+
 @contextmanager
 def pymysql_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
-    connection.query("DO 0")  # Refresh server_status, which PyMySQL does not update after a SELECT.
-    if connection.server_status & _SERVER_STATUS_IN_TRANS:
-        raise in_transaction()
-    restore = partial(connection.autocommit, connection.get_autocommit())
-    connection.autocommit(False)
-    with _committing(connection, restore):
-        connection.begin()
-        with fence.around_work(MYSQL, connection.cursor().execute), ExitStack() as stack:
-            for method in "begin", "commit":
-                setattr(connection, method, partial(_refuse_commit, method))
-                stack.callback(delattr, connection, method)
-            yield connection
+    transaction = _PyMySQLTransaction(connection)
+    start = MysqlStart(must_be_idle=True, check=transaction.require_idle)
+    with _committing(transaction, transaction.restore), ExitStack() as stack:
+        try:
+            stack.enter_context(fence.around_work(MYSQL, connection.cursor().execute, start))
+        except FenceError as error:
+            transaction.is_foreign |= MYSQL.reports(error, MYSQL_ALREADY_OPEN)
+            raise
+        for method in "begin", "commit":
+            setattr(connection, method, partial(_refuse_commit, method))
+            stack.callback(delattr, connection, method)
+        yield connection
+
+
+class _PyMySQLTransaction:
+    """A PyMySQL transaction without the round trip of BEGIN. With autocommit off, the first claim begins it."""
+
+    def __init__(self, connection: Any):
+        self._connection, self.Error, self.close = connection, connection.Error, connection.close
+        self.is_foreign = False  # Whether the application already had a transaction, which must stay open.
+        if connection.server_status & _SERVER_STATUS_IN_TRANS:
+            self.require_idle()
+        self._had_autocommit = connection.get_autocommit()
+        connection.autocommit(False)
+
+    def require_idle(self) -> None:
+        self._connection.query("DO 0")  # Refresh server_status, which PyMySQL does not update after a SELECT.
+        if self._connection.server_status & _SERVER_STATUS_IN_TRANS:
+            self.is_foreign = True
+            raise in_transaction()
+
+    def commit(self) -> None:
+        if self._had_autocommit:
+            self._connection.autocommit(True)  # This commits.
+        else:
+            self._connection.commit()
+
+    def rollback(self) -> None:
+        if not self.is_foreign:
+            self._connection.rollback()
+
+    def restore(self) -> None:
+        self._connection.autocommit(self._had_autocommit)
 
 
 @contextmanager

@@ -3,12 +3,14 @@ from __future__ import annotations
 
 import warnings
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from functools import partial
 from importlib import import_module
 from typing import Any, AsyncIterator, Iterator, Optional
 
 from ._errors import FenceError
-from ._fence import Fence, FenceWarning, in_transaction, replacing, transaction_ended
-from ._fence_stores import MYSQL, POSTGRESQL, SQLITE, Store, store_named
+from ._fence import Fence, FenceWarning, MysqlStart, in_transaction, replacing, transaction_ended
+from ._fence_connections import alchemy_execute
+from ._fence_stores import MYSQL, MYSQL_OUTSIDE, POSTGRESQL, SQLITE, Store, store_named
 from ._pool_use import expecting_use
 from ._session_claims import SessionClaims
 
@@ -189,13 +191,27 @@ def _committing(transaction: Any) -> Iterator[Any]:
 def _around_work(connection: Any, transaction: Any, fence: Fence, may_have_read: bool = False) -> Iterator[None]:
     store = store_named(connection.dialect.name)
     fence.connection = connection
-    _begin_in_database(connection, store)
-    if store is MYSQL and not may_have_read:
-        _require_no_snapshot(connection)
-    with fence.around_work(store, connection.exec_driver_sql, may_have_read):
+
+    def check_mysql() -> None:
+        if connection.exec_driver_sql("SELECT @@autocommit").scalar():
+            raise _autocommit_is_on()
+        if not may_have_read:
+            _require_no_snapshot(connection)
+
+    if store is not MYSQL:
+        _begin_in_database(connection, store)
+    start = MysqlStart(must_be_idle=not may_have_read, may_have_read=may_have_read, check=check_mysql)
+    with ExitStack() as stack:
+        with replacing(MYSQL, MYSQL_OUTSIDE if store is MYSQL else (), _autocommit_is_on):
+            stack.enter_context(fence.around_work(store, partial(alchemy_execute, connection), start))
         yield
         if not transaction.is_active:
             raise transaction_ended()
+
+
+def _autocommit_is_on() -> FenceError:
+    return FenceError("with the isolation level AUTOCOMMIT, SQLAlchemy has no transactions: use "
+                      "engine.execution_options(isolation_level=...) with another level", reason="NO_TRANSACTION")
 
 
 def _begin_in_database(connection: Any, store: Store) -> None:
@@ -204,13 +220,8 @@ def _begin_in_database(connection: Any, store: Store) -> None:
     SQLAlchemy's begin() sends nothing, and relies on the driver to begin a transaction.
     """
     pooled = connection.connection
-    if store is MYSQL:
-        is_autocommit = connection.exec_driver_sql("SELECT @@autocommit").scalar()
-    else:
-        is_autocommit = getattr(pooled.dbapi_connection, "autocommit", False) is True
-    if is_autocommit:
-        raise FenceError("with the isolation level AUTOCOMMIT, SQLAlchemy has no transactions: use "
-                         "engine.execution_options(isolation_level=...) with another level", reason="NO_TRANSACTION")
+    if getattr(pooled.dbapi_connection, "autocommit", False) is True:
+        raise _autocommit_is_on()
     if store is SQLITE and not pooled.driver_connection.in_transaction:
         connection.exec_driver_sql("BEGIN")
 

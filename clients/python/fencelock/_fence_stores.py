@@ -71,16 +71,18 @@ def _sqlite_literal(text: str) -> str:
     return " || ".join(f"char({', '.join(str(ord(each)) for each in part)})" for part in parts)
 
 
+# PostgreSQL's entries are expressions, which all go into one statement.
 POSTGRESQL = Store(
     "postgresql", lambda text: f"convert_from(decode('{text.encode().hex()}', 'hex'), 'UTF8')",
-    claim="SELECT fencelock.claim({resource}, {token:d})",
-    check_shared="SELECT fencelock.check_shared({resource}, {token:d})",
-    set_limit="SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) "
+    claim="fencelock.claim({resource}, {token})",
+    check_shared="fencelock.check_shared({resource}, {token})",
+    set_limit="CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) "
               "AS interval) NOT BETWEEN '1ms' AND '{ms}ms' THEN set_config('lock_timeout', '{ms}', true) END",
-    restore_limit="SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)",
+    restore_limit="set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)",
     code_of=_sqlstate_of,
     stale=("FL001",), no_kit=("3F000", "42883"), ended=("25P01", "25P02", "3B001"), blocked=("55P03",),
     remedy="Run SELECT fencelock.set_idle_timeout('10s') once, so that PostgreSQL ends a paused transaction")
+POSTGRESQL_NO_MARK = ("22P02", "42704")  # The setting that marks a fenced transaction is empty, or unknown.
 MYSQL = Store(
     "mysql", lambda text: f"X'{text.encode().hex()}'",
     claim="CALL fencelock_claim({resource}, {token:d})",
@@ -95,7 +97,9 @@ MYSQL = Store(
 # A claim for a transaction that may already have read. It also refuses an outdated snapshot.
 MYSQL_JOIN = "CALL fencelock_join({resource}, {token:d}, {is_shared})"
 MYSQL_CANNOT_PREPARE = ("1295",)
-MYSQL_OUTSIDE = ("32008",)  # The error that fencelock_require_transaction() raises outside a transaction.
+MYSQL_OUTSIDE = ("32008",)  # The error that the kit raises outside a transaction.
+MYSQL_ALREADY_OPEN = ("32009",)
+MYSQL_ENDED = ("32010",)
 SQLITE = Store(
     "sqlite", _sqlite_literal,
     claim="INSERT INTO fencelock_claim VALUES ({resource}, {token:d})",

@@ -109,7 +109,7 @@ class fenced:
         self._is_open = True
         _enclosing.set((*enclosing, self))
         try:
-            fence = Fence(self._lock, self._resource, self._wait, f"fencelock_{len(enclosing)}")
+            fence = Fence(self._lock, self._resource, self._wait, len(enclosing))
             fence.connection = self._database
             with fence.recording(), enclosing_claims(fence):
                 yield fence

@@ -7,7 +7,8 @@ from typing import Any, List, Mapping, Optional
 
 from . import _fence
 from ._errors import FenceError, InvalidArgument
-from ._fence import Claim, Grant, claims_of, holds_of, note_joined
+from ._fence import Grant, claims_of, holds_of, note_joined
+from ._fence_sending import Claim
 
 TOKEN = "fencelock_token"
 _NEEDS_THREAD = "this fence needs a synchronous driver: in asynchronous code, use one inside asyncio.to_thread()"

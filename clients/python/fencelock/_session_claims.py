@@ -14,6 +14,7 @@ from weakref import WeakKeyDictionary
 
 from ._errors import FenceError
 from ._fence import Fence, run_blocking
+from ._fence_connections import alchemy_execute
 from ._fence_stores import Store
 from ._hold import Hold
 from ._session_versions import EarlierVersions
@@ -177,7 +178,7 @@ class SessionClaims:
         for entry in sorted(due, key=lambda each: each.fence.claims):
             of_block, entry.fence.connection = entry.fence.connection, connection
             try:
-                run_blocking(partial(entry.fence.join, entry.store), connection.exec_driver_sql)
+                run_blocking(partial(entry.fence.join, entry.store), partial(alchemy_execute, connection))
             finally:
                 # Restore the field. A reference to the connection would keep it open after its session is
                 # garbage-collected.

@@ -10,7 +10,8 @@ from __future__ import annotations
 from typing import Any, Callable, Dict, Mapping
 
 from ._errors import InvalidArgument
-from ._fence import Claim, Grant
+from ._fence import Grant
+from ._fence_sending import Claim
 from ._records import TOKEN, aws_code, completed, confirm_claim, require_highest, token_of, writer_claim
 
 __all__ = ["claim", "put", "update", "delete"]

@@ -12,7 +12,8 @@ from contextlib import contextmanager, suppress
 from typing import Any, Dict, Iterator, Mapping, Optional
 
 from ._errors import Error, FenceError, InvalidArgument
-from ._fence import Claim, Grant
+from ._fence import Grant
+from ._fence_sending import Claim
 from ._records import TOKEN, completed, confirm_claim, require_highest, token_of, unclaimed, writer_claim, writer_claims
 
 __all__ = ["claim", "update", "replace", "delete", "claim_resource", "check_resource"]

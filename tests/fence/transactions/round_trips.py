@@ -7,6 +7,7 @@ import copy
 from rig import Proxy
 
 NAMES = 64
+RUNS = 7  # psycopg prepares a statement at its sixth run
 
 
 class CountingProxy(Proxy):
@@ -32,9 +33,9 @@ class RoundTrips:
         self.addCleanup(self.player.open, self.driver, self.database)
 
     def trips_of(self, *commands):
-        """Plays a transaction with one read and one write. Only the second run counts, because the first one also
-        connects and prepares statements. Each run has new tokens, as a new lock would."""
-        for _ in range(2):
+        """Plays a transaction with one read and one write. Only the last run counts, because the earlier ones also
+        connect and prepare statements. Each run has new tokens, as a new lock would."""
+        for _ in range(RUNS):
             self.token += 1
             for number in range(NAMES):
                 self.player.ask("grant", f"name{number}", f"{self.name}/{number}", self.token)

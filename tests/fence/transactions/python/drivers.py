@@ -81,12 +81,19 @@ class Plain:
         try:
             work()
         except Exception:
-            self.execute(self.database, "ROLLBACK")
+            self.end("rollback")
             raise
-        self.execute(self.database, "COMMIT")
+        self.end("commit")
+
+    def end(self, how):
+        if self.needs_begin:
+            self.execute(self.database, how.upper())
+        else:
+            finish(getattr(self.database, how)())
 
     def claim(self, lock, _store, **options):
-        fencelock.claim(self.database, lock, **options)
+        claim = fencelock.aio.claim if isinstance(self.database, psycopg.AsyncConnection) else fencelock.claim
+        finish(claim(self.database, lock, **options))
 
     def commit(self, handle):
         if getattr(handle, "autocommit", None) is True and isinstance(handle, psycopg2.extensions.connection):
