@@ -59,8 +59,7 @@ PYTHON_CLAIM = {
         ("writer_only_checks", 'token, mode == "shared")', "token, True)"),
     ],
     "_fence_sending.py": [
-        ("accepts_stale_token", "error, limit_ms)\n        raise\n    return True\n\n\nasync def send_to_mysql",
-         "error, limit_ms) if len(named) != 1 else None\n    return True\n\n\nasync def send_to_mysql"),
+        ("accepts_stale_token", "await _explain(POSTGRESQL, execute, suspects, error, limit_ms)", "return True"),
     ],
 }
 

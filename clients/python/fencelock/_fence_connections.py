@@ -7,6 +7,7 @@ from importlib import import_module
 from typing import Any, Dict, Union
 
 _PQTRANS_INTRANS = 2  # libpq's state for an open transaction.
+PSYCOPG2_READY = 1  # psycopg 2's status for a connection without a transaction.
 
 
 @dataclass(frozen=True)
@@ -22,16 +23,20 @@ class Bound:
 def has_postgresql_transaction(connection: Any) -> bool:
     """Returns True if the driver knows that its next statement runs in a transaction, and False if it may not."""
     connection = getattr(connection, "sync_connection", connection)
-    with suppress(Exception):  # The object is a function, or a closed connection.
+    with suppress(Exception):  # The object is a function, an unknown driver or a closed connection.
         if hasattr(connection, "exec_driver_sql"):  # SQLAlchemy
-            connection = connection.connection.dbapi_connection
+            adapter, connection = connection.connection.dbapi_connection, connection.connection.driver_connection
+            if hasattr(connection, "is_in_transaction") and not adapter.autocommit and adapter._transaction is None:
+                return True  # The adapter for asyncpg is about to begin one.
         elif hasattr(connection, "in_atomic_block"):  # Django
             connection = connection.connection
-        elif hasattr(connection, "is_in_transaction"):  # asyncpg
+        if hasattr(connection, "is_in_transaction"):  # asyncpg
             return connection.is_in_transaction() is True
-        if connection.autocommit is False:
-            return True
-        return not is_in_pipeline(connection) and connection.info.transaction_status == _PQTRANS_INTRANS
+        if is_in_pipeline(connection):
+            return False
+        # psycopg 2 does not notice a COMMIT in SQL. Its status then says that it need not begin a transaction.
+        will_begin = hasattr(connection, "pgconn") or connection.status == PSYCOPG2_READY
+        return bool(connection.info.transaction_status == _PQTRANS_INTRANS or will_begin and not connection.autocommit)
     return False
 
 

@@ -15,14 +15,13 @@ from typing import Any, AsyncIterator, Callable, Coroutine, Iterator, Tuple
 
 from ._errors import FenceError
 from ._fence import Fence, MysqlStart, in_transaction, run_blocking
-from ._fence_connections import is_in_pipeline
+from ._fence_connections import PSYCOPG2_READY, is_in_pipeline
 from ._fence_sending import Execute
 from ._fence_stores import MYSQL, MYSQL_ALREADY_OPEN, POSTGRESQL, SQLITE
 
 _Step = Callable[[Execute], Coroutine[Any, Any, None]]
 
 _PQTRANS_BUSY = (1, 2, 3)  # The transaction states ACTIVE, INTRANS and INERROR of libpq.
-_STATUS_READY = 1  # psycopg 2's status for a connection without a transaction.
 _SERVER_STATUS_IN_TRANS = 1  # The MySQL protocol's flag for an open transaction.
 
 
@@ -49,7 +48,7 @@ class _Psycopg2Transaction:
 
     def rollback(self) -> None:
         # After a failed commit, no transaction is open. Begin one, because tpc_rollback() requires it.
-        if self._connection.status == _STATUS_READY:
+        if self._connection.status == PSYCOPG2_READY:
             self._connection.cursor().execute("SELECT 1")
         self._connection.tpc_rollback()
 

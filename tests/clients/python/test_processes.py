@@ -1,6 +1,10 @@
 """The package in programs that fork, get signals and exit."""
+import json
+
 import fencelock
 from case import Case
+
+from rig import tool
 
 
 class Processes(Case):
@@ -101,16 +105,19 @@ class Processes(Case):
         self.assertEqual(self.tokens(), [])
 
     def test_the_releases_of_the_exit_share_log_entries_in_each_cluster(self):
-        other = self.enterContext(fencelock.testing.Node())
-        observers = self.client, self.enterContext(fencelock.Client(other.endpoints))
-        before = self.output(f"""
-            clients = client, fencelock.Client({other.endpoints!r}, ttl=600, timeout=60)
-            held = [each.lock(f"{{name}}/{{i}}").acquire() for i in range(200) for each in clients]
-            print(*(each.describe(name).log_index for each in clients))
+        def log_index(node):
+            return json.loads(tool("describe", "a", "--json", "--endpoints", node.endpoints).stdout)["log_index"]
+
+        nodes, count = (self.node, self.enterContext(fencelock.testing.Node())), 200
+        before = [log_index(node) for node in nodes]
+        self.output(f"""
+            clients = client, fencelock.Client({nodes[1].endpoints!r}, ttl=600, timeout=60)
+            held = [each.lock(f"{{name}}/{{i}}").acquire() for i in range({count}) for each in clients]
             """)
-        for observer, index in zip(observers, before.split()):
-            self.assertFalse(any(observer.describe(f"{self.name}/{i}").holders for i in range(200)))
-            self.assertLess(observer.describe(self.name).log_index - int(index), 100)
+        for node, index in zip(nodes, before):
+            with fencelock.Client(node.endpoints) as observer:
+                self.assertFalse(any(observer.describe(f"{self.name}/{i}").holders for i in range(count)))
+            self.assertLess(log_index(node) - index - count, count / 2)  # each acquire has taken one entry
 
     def test_a_program_that_clears_its_exit_functions_still_gets_callbacks(self):
         self.assertEqual(self.output("""

@@ -32,12 +32,12 @@ class RoundTrips:
         self.player.open(self.driver, proxied)
         self.addCleanup(self.player.open, self.driver, self.database)
 
-    def trips_of(self, *commands):
+    def trips_of(self, names, *commands):
         """Plays a transaction with one read and one write. Only the last run counts, because the earlier ones also
         connect and prepare statements. Each run has new tokens, as a new lock would."""
         for _ in range(RUNS):
             self.token += 1
-            for number in range(NAMES):
+            for number in range(names):
                 self.player.ask("grant", f"name{number}", f"{self.name}/{number}", self.token)
             before = self.proxy.trips
             for command in commands:
@@ -50,8 +50,8 @@ class RoundTrips:
     def assert_adds(self, expected, commands_for):
         if expected is None:
             self.skipTest("the driver has no such call")
-        bare = self.trips_of(["transaction"])
-        added = [self.trips_of(*commands_for(",".join(f"name{number}" for number in range(count)))) - bare
+        bare = self.trips_of(0, ["transaction"])
+        added = [self.trips_of(count, *commands_for(",".join(f"name{number}" for number in range(count)))) - bare
                  for count in (1, NAMES)]
         self.assertEqual(added, [expected] * 2, f"for one name and for {NAMES}, beside {bare} without a fence")
 

@@ -10,6 +10,7 @@ import warnings
 import asyncpg
 import django.db
 import psycopg
+import pymysql
 import sqlalchemy.ext.asyncio
 import sqlalchemy.orm
 from drivers import finish
@@ -193,6 +194,78 @@ def the_work_cannot_commit_in_batches(_, database, lock):
     with fenced(database, lock):
         expect.assertRaisesRegex(Exception, "commit", database.commit)
     database.commit()
+
+
+@habit("psycopg(-autocommit)?")
+def the_transaction_has_the_modes_of_the_connection(_, database, lock):
+    database.isolation_level, database.deferrable = psycopg.IsolationLevel.REPEATABLE_READ, True
+    with fenced(database, lock):
+        modes = [database.execute(f"SHOW transaction_{mode}").fetchone()[0] for mode in ("isolation", "deferrable")]
+    expect.assertEqual(modes, ["repeatable read", "on"])
+    database.read_only = True
+    with expect.assertRaises(psycopg.errors.ReadOnlySqlTransaction), fenced(database, lock):
+        pass
+    database.isolation_level = database.deferrable = database.read_only = None
+
+
+@habit("psycopg(-autocommit)?")
+def psycopg_repeats_no_begin_and_no_commit(_, database, lock):
+    notices = []
+    database.add_notice_handler(notices.append)
+    with fenced(database, lock), database.transaction():
+        pass
+    database.remove_notice_handler(notices.append)
+    expect.assertEqual(notices, [])
+
+
+@habit("psycopg(-autocommit)?")
+def a_pipeline_commits_fenced_work_and_reports_an_early_end(_, database, lock):
+    with database.pipeline(), fenced(database, lock):
+        database.execute("INSERT INTO payment VALUES (77)")
+    with refused("TRANSACTION_ENDED", "ended early"), database.pipeline(), fenced(database, lock):
+        database.execute("ROLLBACK")
+    with fenced(database, lock):
+        expect.assertEqual(database.execute("DELETE FROM payment WHERE amount = 77").rowcount, 1)
+
+
+@habit("psycopg")
+def a_function_that_commits_each_statement_is_refused(_, database, lock):
+    def execute(sql):
+        with database.transaction():
+            database.execute(sql)
+
+    with refused("NO_TRANSACTION", "outside a transaction"):
+        fencelock.claim(execute, lock, "postgresql")
+
+
+@habit("psycopg2")
+def a_claim_notices_a_commit_that_psycopg2_has_missed(_, database, lock):
+    database.cursor().execute("COMMIT")
+    with refused("NO_TRANSACTION", "outside a transaction"):
+        fencelock.claim(database, lock)
+    database.rollback()
+
+
+@habit("sqlalchemy-async")
+async def a_claim_notices_a_commit_that_sqlalchemy_has_missed(driver, _, lock):
+    async with driver.engine.connect() as connection:
+        await connection.exec_driver_sql("COMMIT")
+        with refused("NO_TRANSACTION", "outside a transaction"):
+            await fencelock.aio.claim(connection, lock)
+
+
+@habit("pymysql(-autocommit)?")
+def a_user_with_only_the_earlier_grants_is_fenced(_, database, lock):
+    database.query("CREATE USER IF NOT EXISTS earlier@localhost")
+    for how in "claim", "check_shared", "join":
+        database.query(f"GRANT EXECUTE ON PROCEDURE fencelock_{how} TO earlier@localhost")
+    stale = stale_grant(database)
+    with pymysql.connect(host=database.host, port=database.port, user="earlier", database="payouts",
+                         autocommit=database.get_autocommit()) as limited:
+        with fenced(limited, lock):
+            fencelock.claim(limited, lock)
+        with expect.assertRaises(LockLost), fenced(limited, stale):
+            pass
 
 
 @habit("psycopg-autocommit")
