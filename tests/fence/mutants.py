@@ -2,6 +2,7 @@
 import concurrent.futures
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -154,6 +155,7 @@ def survives(mutant):
     if old not in text:
         return f"{name}: no text to replace for the mutant \"{effect}\""
     with tempfile.TemporaryDirectory() as directory:
+        shutil.copytree(FENCES, directory, dirs_exist_ok=True)
         with open(os.path.join(directory, name), "w") as file:
             file.write(text.replace(old, new))
         tests = f"fence.stores.{store_tests[0]}" if store_tests else f"fence.fence_{name.split('.')[0]}"

@@ -382,7 +382,8 @@ class Galera(MysqlSuite, unittest.TestCase):
             self.assert_paid_once_in_each_shape()
 
     def test_a_check_and_an_equal_claim_must_change_their_row(self):
-        self.setUp(KIT.replace("checks + ", "checks + 0 * ") + TABLES)
+        without_scan = KIT.replace("IF LENGTH(after_slots) <= 512", "IF FALSE")  # whose own row also conflicts
+        self.setUp(without_scan.replace("checks + ", "checks + 0 * ") + TABLES)
         for self.later_call in ("check", "claim"):
             self.assertRaisesRegex(AssertionError, "paid twice", self.assert_paid_once)
 
