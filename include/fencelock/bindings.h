@@ -26,8 +26,7 @@ FL_API void fl_release_together(struct fl_lock *const *locks, size_t n_locks);
  * fl_take_offer(). `done` runs only if you do not take the answer: after 100 ms, or sooner, for
  * example if the pipe is full, a call is cancelled or the client closes. The pipe may then still
  * contain `ctx`, so never reuse a value: pass a counter, not an address. Keep both ends of the pipe
- * open until you have the answer. A release in the background returns FL_AT_ONCE, and has no
- * further answer. */
+ * open until you have the answer. */
 FL_API int fl_acquire_offered(struct fl_client *client, const char *name,
                               const struct fl_acquire_options *options, int fd,
                               fl_acquired_callback done, void *ctx, struct fl_error_info *error);

@@ -25,6 +25,32 @@ class Processes(Case):
                             print(error.holder.token == lock.token)
             """).split(), ["free", "True"] * 2)
 
+    def test_a_background_release_survives_an_immediate_exit_or_freeze(self):
+        self.assertEqual(self.output("""
+            import asyncio, itertools, fencelock.aio
+            os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])  # so that no thread sends the release by chance
+            def blocking(stop):
+                with fencelock.Client(ttl=600, timeout=60, background_release=True).lock(name):
+                    pass
+                stop()
+            async def awaiting(stop):
+                async with fencelock.aio.Client(ttl=600, timeout=60, background_release=True).lock(name):
+                    pass
+                stop()
+            forms = blocking, lambda stop: asyncio.run(awaiting(stop))
+            stops = lambda: os._exit(0), lambda: os.kill(os.getpid(), signal.SIGSTOP)
+            for form, stop, _ in itertools.product(forms, stops, range(3)):
+                if (child := os.fork()) == 0:
+                    form(stop)
+                status = os.waitpid(child, os.WUNTRACED)[1]
+                try:
+                    with client.lock(name, wait=30):
+                        print(status == 0 or os.WIFSTOPPED(status))
+                finally:
+                    if os.WIFSTOPPED(status):
+                        os.kill(child, signal.SIGKILL)
+            """).split(), ["True"] * 12)
+
     def test_the_objects_of_the_parent_say_that_they_are(self):
         self.assertEqual(self.output("""
             election, watch = client.election("leader"), client.watch(name)

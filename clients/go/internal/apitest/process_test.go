@@ -57,6 +57,24 @@ func TestAProcessNeedsNoTemporaryDirectoryAndCanExitWithAnOpenClient(t *testing.
 	}
 }
 
+func TestABackgroundReleaseSurvivesAnImmediateExit(t *testing.T) {
+	if os.Getenv("IN_CHILD") != "" {
+		runtime.GOMAXPROCS(1) // so that no other goroutine sends the release by chance
+		client, err := fencelock.NewClientWithBackgroundRelease(
+			fencelock.Options{Endpoints: node.Endpoints, TTL: 10 * time.Minute, Timeout: time.Minute})
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Print(acquire(t, client, t.Name()).Release())
+		os.Exit(0)
+	}
+	t.Setenv("FENCELOCK_TEST_NODE", node.Endpoints)
+	if output := runInChild(t); output != "<nil>" {
+		t.Fatal(output)
+	}
+	acquire(t, connect(t, fencelock.Options{}), t.Name(), fencelock.Wait(time.Minute))
+}
+
 func TestTheHelperOfARunningNodeFreesAHoldThatItHasLost(t *testing.T) {
 	t.Setenv("FENCELOCK_TEST_NODE", node.Endpoints)
 	// The test never uses this address. It is set because the default HTTP port may belong to another node.

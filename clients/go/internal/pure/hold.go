@@ -147,8 +147,7 @@ func (h *hold) StartRelease(context.Context) (wait func() error) {
 		return func() error { return result }
 	}
 	if s, ok := h.backEnd.(*inSession); ok && isValid && h.BackgroundRelease && h.grant.Token != 0 {
-		s.releaseInBackground()
-		return func() error { return nil }
+		return s.releaseInBackground()
 	}
 	return h.backEnd.release()
 }

@@ -1,12 +1,20 @@
 package rpc
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
+	"math"
 	"sync"
+	"time"
 
+	"github.com/fencelock/fencelock/clients/go/internal/clock"
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
+
+// stallMin is how long net/http can take for one write before the socket counts as full. net/http does not say when it
+// waits for the socket or for the HTTP/2 window. The time is longer than a pause of a container with a CPU limit.
+const stallMin = 250 * time.Millisecond
 
 // frame appends a message to out in gRPC's framing: a compression flag, the length, and the encoded bytes.
 func frame(out []byte, message any) []byte {
@@ -19,6 +27,16 @@ type Outbox struct {
 	changed *sync.Cond
 	unread  []byte
 	end     error
+
+	taken        int       // the number of bytes that net/http has read
+	writingSince time.Time // when net/http last took bytes, or zero if it has written them
+	waiters      []waiter  // in the order of their positions
+}
+
+// waiter waits until the stream is written up to a position.
+type waiter struct {
+	position int
+	written  chan struct{}
 }
 
 // NewOutbox returns an empty Outbox.
@@ -32,8 +50,34 @@ func (o *Outbox) Finish() { o.change(func() { o.end = io.EOF }) }
 
 // Close cancels the stream.
 func (o *Outbox) Close() error {
-	o.change(func() { o.unread, o.end = nil, io.ErrClosedPipe })
+	o.change(func() {
+		o.unread, o.end = nil, io.ErrClosedPipe
+		o.wakeUpTo(math.MaxInt)
+	})
 	return nil
+}
+
+// Flush returns a function that waits until the messages queued so far are written to the socket. That function returns
+// early if the stream has ended, or if the socket is full.
+func (o *Outbox) Flush() (wait func()) {
+	o.changed.L.Lock()
+	defer o.changed.L.Unlock()
+	isWriting, patience := !o.writingSince.IsZero(), stallMin
+	if isWriting {
+		patience -= time.Since(o.writingSince)
+	}
+	if o.end != nil || patience <= 0 || !isWriting && len(o.unread) == 0 {
+		return func() {}
+	}
+	written := make(chan struct{})
+	o.waiters = append(o.waiters, waiter{o.taken + len(o.unread), written})
+	return func() { clock.Sleep(context.Background(), patience, written) }
+}
+
+func (o *Outbox) wakeUpTo(position int) {
+	for ; len(o.waiters) > 0 && o.waiters[0].position <= position; o.waiters = o.waiters[1:] {
+		close(o.waiters[0].written)
+	}
 }
 
 func (o *Outbox) change(apply func()) {
@@ -49,6 +93,9 @@ func (o *Outbox) change(apply func()) {
 func (o *Outbox) Read(data []byte) (int, error) {
 	o.changed.L.Lock()
 	defer o.changed.L.Unlock()
+	// net/http writes and flushes what it has read before it reads again.
+	o.writingSince = time.Time{}
+	o.wakeUpTo(o.taken)
 	for len(o.unread) == 0 {
 		if o.end != nil {
 			return 0, o.end
@@ -56,6 +103,6 @@ func (o *Outbox) Read(data []byte) (int, error) {
 		o.changed.Wait()
 	}
 	n := copy(data, o.unread)
-	o.unread = o.unread[n:]
+	o.unread, o.taken, o.writingSince = o.unread[n:], o.taken+n, time.Now()
 	return n, nil
 }

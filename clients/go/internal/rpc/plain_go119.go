@@ -35,8 +35,31 @@ func (l *Link) usePlainText() {
 		decrypted := tls.Server(far, config)
 		go relay(socket, decrypted)
 		go relay(decrypted, socket)
-		return tls.Client(near, config), nil
+		pipe := &relayedPipe{Conn: near}
+		encrypted := tls.Client(pipe, config)
+		if err := encrypted.HandshakeContext(ctx); err != nil {
+			near.Close()
+			return nil, err
+		}
+		pipe.isOpen = true
+		return encrypted, nil
 	}
+}
+
+// relayedPipe is the near end of the pipe. Its writes return only when their data is in the socket, which
+// [Outbox.Flush] relies on.
+type relayedPipe struct {
+	net.Conn
+	isOpen bool // whether the handshake has ended. Until then, the relay answers before it reads again.
+}
+
+func (p *relayedPipe) Write(data []byte) (int, error) {
+	n, err := p.Conn.Write(data)
+	if err == nil && p.isOpen {
+		// Even an empty write waits for a reader, and the relay reads again only after its write to the socket.
+		_, err = p.Conn.Write(nil)
+	}
+	return n, err
 }
 
 func pipeConfig() (*tls.Config, error) {
