@@ -66,9 +66,9 @@ function transactionOf(manager) {
 }
 
 /** @param {Adapter} adapter @param {Fence} fence */
-function claimThroughAdapter({ dialect, execute, takesNoValues }, fence) {
+function claimThroughAdapter({ dialect, execute, takesNoValues, runsScripts }, fence) {
   const store = storeNamed(storeNameOf(dialect));
-  return drive(fence.join(store, takesNoValues ? undefined : store.boundStatement), (sql, values) => {
+  return drive(fence.join(store, { bindsValues: !takesNoValues, runsScripts }), (sql, values) => {
     const result = execute(sql, values);
     return store === SQLITE ? result : Promise.resolve(result).then(refuseReconnectingDriver);
   });
@@ -82,7 +82,7 @@ function claimThroughFunction(execute, lock, name, options) {
       + "runs one statement");
   }
   const store = storeNamed(name), fence = new Fence(lock, options);
-  const claiming = drive(fence.join(store), (sql) => {
+  const claiming = drive(fence.join(store, { mayLeaveTransaction: true }), (sql) => {
     const result = execute(sql);
     // SQLite needs no result: its refusal of a second BEGIN already proves that the statements run.
     return store === SQLITE ? result : requireResult(result);

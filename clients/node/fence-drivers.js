@@ -11,8 +11,10 @@ const { MYSQL, POSTGRESQL } = require("./fence-stores");
  * @property {object} [pool] The pool that lent the connection, if any.
  * @property {object} identity An object that is the same for all wrappers of this connection.
  * @property {() => Promise<boolean>} isInTransaction
- * @property {(isolation?: string) => Promise<unknown>} begin
- * @property {() => Promise<void>} [restore] Undoes the settings of begin(), after the transaction has ended.
+ * @property {(isolation?: string) => string[]} opening The statements that begin the transaction. Call isInTransaction()
+ *     first.
+ * @property {() => string[]} closing The statement that commits, and undoes the settings of opening().
+ * @property {() => Promise<void>} [restore] Undoes the settings of opening() after a rollback.
  * @property {(onEnd: () => void) => () => void} [watchEnd] Calls `onEnd` if the transaction ends. Returns a function
  *     that stops watching.
  * @property {() => void} close
@@ -74,6 +76,9 @@ async function pgLink(database) {
     identity: connection,
     connection,
     async isInTransaction() {
+      // The driver's status is current only while no statement is running. Old versions of pg do not report it.
+      const status = connection.readyForQuery && connection.getTransactionStatus?.();
+      if (status) return status !== STATUS_IDLE;
       try { // The two timestamps are equal only in the first statement of a transaction.
         return (await connection.query("SELECT 1 WHERE transaction_timestamp() <> statement_timestamp()")).rowCount > 0;
       } catch (error) {
@@ -81,7 +86,8 @@ async function pgLink(database) {
         throw error;
       }
     },
-    begin: (isolation) => connection.query(isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN"),
+    opening: (isolation) => [isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN"],
+    closing: () => ["COMMIT"],
     // PostgreSQL has no setting that turns autocommit off, so watch for an early end of the transaction instead.
     watchEnd(onEnd) {
       /** @param {{ status: string }} message */
@@ -98,6 +104,17 @@ async function pgLink(database) {
   };
 }
 
+/**
+ * Returns the server's status flags. Recent versions of mysql2 remember them, but only from answers without rows. That
+ * is enough in autocommit mode, where no query begins a transaction, provided that no statement is running.
+ * @param {any} connection @returns {Promise<number>}
+ */
+async function mysql2Status(connection) {
+  const { serverStatus, _command: running } = connection.connection;
+  const isIdle = (serverStatus & (SERVER_STATUS_IN_TRANS | SERVER_STATUS_AUTOCOMMIT)) === SERVER_STATUS_AUTOCOMMIT;
+  return isIdle && !running ? serverStatus : (await connection.query("DO 0"))[0].serverStatus;
+}
+
 /** @param {any} database @returns {Promise<Link>} */
 async function mysql2Link(database) {
   const isPool = "getConnection" in database;
@@ -110,17 +127,17 @@ async function mysql2Link(database) {
     identity: connection.connection,
     connection,
     async isInTransaction() {
-      const [{ serverStatus }] = await connection.query("DO 0");
-      return (serverStatus & SERVER_STATUS_IN_TRANS) !== 0;
+      const status = await mysql2Status(connection);
+      wasAutocommit = (status & SERVER_STATUS_AUTOCOMMIT) !== 0;
+      return (status & SERVER_STATUS_IN_TRANS) !== 0;
     },
-    async begin(isolation) {
-      if (isolation) await connection.query(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
-      const [{ serverStatus }] = await connection.query("START TRANSACTION");
-      // Turn autocommit off. A deadlock ends the transaction, and if the work catches that error, its later writes must
-      // not commit.
-      wasAutocommit = (serverStatus & SERVER_STATUS_AUTOCOMMIT) !== 0;
-      if (wasAutocommit) await connection.query("SET autocommit = 0");
-    },
+    opening: (isolation) => [
+      // Without autocommit, the claim begins the transaction. Besides, a deadlock ends the transaction, and if the work
+      // catches that error, its later writes must not commit.
+      ...wasAutocommit ? ["SET autocommit = 0"] : [],
+      ...isolation ? [`SET TRANSACTION ISOLATION LEVEL ${isolation}`, "START TRANSACTION"] : [],
+    ],
+    closing: () => [wasAutocommit ? "SET autocommit = 1" : "COMMIT"], // Turning autocommit on commits.
     async restore() {
       if (wasAutocommit) await connection.query("SET autocommit = 1");
     },

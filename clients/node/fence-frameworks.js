@@ -8,6 +8,7 @@ const { ignoreErrorEvents, isMysql2, isPg } = require("./fence-drivers");
  * @property {string} dialect The framework's name for its database.
  * @property {(sql: string, values: string[]) => unknown} execute Runs one statement, which has a `?` for each value.
  * @property {boolean} [takesNoValues]
+ * @property {boolean} [runsScripts] Whether one text can have several statements.
  */
 /**
  * @typedef {object} Framework
@@ -98,14 +99,15 @@ const FRAMEWORKS = {
   postgresJs: {
     owns: (object) => object.unsafe && object.typed,
     isPool: (object) => object.reserve,
-    adapt: (transaction) => withNativePlaceholders("postgresql", (sql, values) => transaction.unsafe(sql, values)),
+    // With values, the driver would first ask the server for their types, which takes another round trip.
+    adapt: (transaction) => ({ dialect: "postgresql", execute: (sql) => transaction.unsafe(sql), takesNoValues: true }),
   },
   pg: {
     owns: isPg,
     isPool: (object) => "totalCount" in object,
     adapt(connection) {
       ignoreErrorEvents(connection);
-      return withNativePlaceholders("postgresql", (sql, values) => connection.query(sql, values));
+      return { dialect: "postgresql", execute: (sql) => connection.query(sql), runsScripts: true };
     },
   },
   mysql2: {

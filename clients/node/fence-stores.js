@@ -1,8 +1,5 @@
 "use strict";
-// Derives the claims for a lock, and defines the statements and error codes of the fence in each SQL database.
-//
-// So that every driver can run them, the statements return no result that must be read. Except for a BoundStatement,
-// they have no parameters, and contain no characters that drivers treat as placeholders.
+// Derives the claims for a lock, and defines the error codes of the fence in each SQL database.
 const { FencelockError, InvalidArgument } = require("./errors");
 /** @import { Grant, GrantedName } from "./fenced" */
 
@@ -15,12 +12,6 @@ const { FencelockError, InvalidArgument } = require("./errors");
  * @typedef {object} Store Describes how to use the fence of one kind of database, as installed by its SQL kit in
  *     fence/. The four lists have error codes or, for SQLite, parts of error messages.
  * @property {string} name
- * @property {(claim: Claim, mayHaveRead: boolean) => string} statement
- * @property {(claim: Claim) => BoundStatement} [boundStatement] The claim with parameters, for a transaction that the
- *     application manages. The server has to prepare it only once.
- * @property {(ms: number) => string} [setLimit] The statement that limits the wait for a row lock, unless the
- *     application has set a shorter limit. SQLite uses its busy timeout instead.
- * @property {string} [restoreLimit]
  * @property {string[]} stale
  * @property {string[]} noKit
  * @property {string[]} ended
@@ -59,32 +50,12 @@ function sqliteLiteral(text) {
 /** @type {Store} */
 const POSTGRESQL = {
   name: "postgresql",
-  statement: ({ resource, token, isShared }) =>
-    `SELECT fencelock.${isShared ? "check_shared" : "claim"}(convert_from(decode('${hex(resource)}', 'hex'), 'UTF8'), ${token})`,
-  boundStatement: ({ resource, token, isShared }) => ({
-    sql: `SELECT fencelock.${isShared ? "check_shared" : "claim"}(convert_from(decode(?, 'hex'), 'UTF8'), CAST(? AS bigint))`,
-    values: [hex(resource), String(token)],
-  }),
-  setLimit: (ms) => "SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) "
-    + `AS interval) NOT BETWEEN '1ms' AND '${ms}ms' THEN set_config('lock_timeout', '${ms}', true) END`,
-  restoreLimit: "SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)",
   stale: ["FL001"], noKit: ["3F000", "42883"], ended: ["25P01", "25P02", "3B001"], blocked: ["55P03"],
   remedy: "Call fencelock.set_idle_timeout() once, so that PostgreSQL ends a paused transaction",
 };
 /** @type {Store} */
 const MYSQL = {
   name: "mysql",
-  statement({ resource, token, isShared }, mayHaveRead) {
-    // The statement begins with an SQL comment, because Sequelize returns no result for a text that begins with CALL.
-    if (mayHaveRead) return `/* fence */ CALL fencelock_join(X'${mysqlHex(resource)}', ${token}, ${isShared})`;
-    return `CALL fencelock_${isShared ? "check_shared" : "claim"}(X'${mysqlHex(resource)}', ${token})`;
-  },
-  boundStatement: ({ resource, token, isShared }) => ({
-    sql: `/* fence */ CALL fencelock_join(UNHEX(?), CAST(? AS SIGNED), ${isShared})`, values: [mysqlHex(resource), String(token)],
-  }),
-  setLimit: (ms) => "SET @fencelock_wait = @@innodb_lock_wait_timeout, "
-    + `innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, ${Math.ceil(ms / 1000)}) AS UNSIGNED)`,
-  restoreLimit: "SET innodb_lock_wait_timeout = @fencelock_wait",
   stale: ["32001"], noKit: ["1305"], ended: ["1305"], blocked: ["1205"],
   remedy: "Set idle_transaction_timeout (MySQL: wait_timeout) on the application's connections, "
     + "so that the server ends a paused transaction",
@@ -92,14 +63,6 @@ const MYSQL = {
 /** @type {Store} */
 const SQLITE = {
   name: "sqlite",
-  statement({ resource, token, isShared }) {
-    const name = sqliteLiteral(resource);
-    if (!isShared) return `INSERT INTO fencelock_claim VALUES (${name}, ${token})`;
-    // This query fails with an integer overflow if a higher token is recorded. Otherwise the reader keeps this
-    // snapshot, so it needs no write lock.
-    return `SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT ${name} AS name) `
-      + `WHERE resource IN (name, CAST(name AS BLOB)) AND token > ${token}`;
-  },
   stale: ["fencelock: stale token", "integer overflow"], noKit: ["no such table"],
   ended: ["no such savepoint"], blocked: ["database is locked"],
   remedy: "End the process that has the write lock: SQLite never ends a paused transaction",
@@ -200,5 +163,6 @@ function codesOf(error) {
 }
 
 module.exports = {
-  POSTGRESQL, MYSQL, SQLITE, STORES, FenceError, inTransaction, claimsOf, reports, withCauses, codesOf, sqliteLiteral,
+  POSTGRESQL, MYSQL, SQLITE, SLOT_SEPARATOR, STORES, FenceError, inTransaction, claimsOf, reports, withCauses, codesOf,
+  hex, mysqlHex, sqliteLiteral,
 };

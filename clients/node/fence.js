@@ -6,7 +6,8 @@ const path = require("node:path");
 const check = require("./arguments");
 const { InvalidArgument } = require("./errors");
 const { staleError } = require("./fence-stale");
-const { MYSQL, POSTGRESQL, SQLITE, STORES, FenceError, claimsOf, reports } = require("./fence-stores");
+const sql = require("./fence-statements");
+const { MYSQL, POSTGRESQL, SQLITE, STORES, FenceError, claimsOf, inTransaction, reports } = require("./fence-stores");
 const { directory } = require("./load");
 const { warn } = require("./notices");
 const { recordOf } = require("./work-record");
@@ -14,12 +15,24 @@ const { recordOf } = require("./work-record");
 /** @import { BoundStatement, Claim, Store } from "./fence-stores" */
 
 /** @typedef {Generator<string | BoundStatement, void, void>} Statements */
-/** @typedef {(claim: Claim) => string | BoundStatement} StatementOf */
+/**
+ * @typedef {object} Abilities What a driver can run, besides one statement without parameters.
+ * @property {boolean} [bindsValues]
+ * @property {boolean} [runsScripts] Whether one text can have several statements.
+ * @property {boolean} [mayLeaveTransaction] True for the application's own function, which might run each statement in a
+ *     transaction of its own. Only a probe of two statements detects that.
+ */
 
 const DEFAULT_TTL = 10000;
 const LIMIT_MAX = 2 ** 31 - 1; // the largest lock_timeout that PostgreSQL accepts
 const MYSQL_CANNOT_PREPARE = "1295";
-const MYSQL_OUTSIDE = "32008"; // the error that fencelock_require_transaction() raises outside a transaction
+const MYSQL_OUTSIDE = "32008", MYSQL_ACTIVE = "32009", MYSQL_ENDED = "32010"; // errors of the kit's procedures
+const MYSQL_CANNOT_CALL = ["1305", "1370"]; // The procedure is missing, or not granted.
+const MYSQL_INTERRUPTED = ["1317", "1969", "3024"]; // A procedure cannot clean up after these errors.
+const MARK = "SAVEPOINT fencelock", RELEASE_MARK = "RELEASE SAVEPOINT fencelock";
+const PROBE = ["SAVEPOINT fencelock_probe", "RELEASE SAVEPOINT fencelock_probe"];
+// Fails outside a transaction, but only if it is sent alone. Unlike a savepoint, it needs no second statement.
+const POSTGRESQL_PROBE = "LOCK TABLE pg_catalog.pg_am IN ACCESS SHARE MODE";
 /** The reasons of the errors after which the work may have committed without the fence. */
 const UNFENCED_WRITES = ["TRANSACTION_ENDED", "OTHER_CONNECTION"];
 const BLOCKER = "another transaction has the fence row locked. That transaction belongs to a paused holder, or was left " +
@@ -30,6 +43,7 @@ class Fence {
   #records;
   #wait;
   #patience;
+  #isMarkedByKit = false;
 
   /** @param {Grant | readonly Grant[]} lock @param {ClaimOptions | undefined} options */
   constructor(lock, options) {
@@ -38,7 +52,7 @@ class Fence {
     if (field)
       throw new InvalidArgument(`unknown option ${field}: claim() and fenced() accept resource and wait, and ` +
         "fenced() also accepts isolation", { field });
-    this.#wait = wait === undefined || wait === Infinity ? wait : check.milliseconds(wait, "wait");
+    this.#wait = wait === undefined || wait === Infinity ? wait : limitOf(check.milliseconds(wait, "wait"));
     this.#records = [lock].flat().flatMap((each) => recordOf.get(each) ?? []);
     this.note("not_committed"); // Note this before calling claimsOf(), which can throw LockLost with the commit status.
     this.#claims = claimsOf(lock, resource);
@@ -82,17 +96,21 @@ class Fence {
    * Sends the claims in a transaction that the application manages. The wait is limited by default, because the
    * blocking transaction may itself be waiting for a lock, and neither the database nor the cluster detects that
    * deadlock.
-   * @param {Store} store @param {StatementOf} statementOf @returns {Statements}
+   * @param {Store} store @param {Abilities} abilities @returns {Statements}
    */
-  *join(store, statementOf = (claim) => store.statement(claim, true)) {
-    const outside = () => new FenceError("a claim outside a transaction protects nothing: begin a transaction, and claim " +
-      "on its connection", { reason: "NO_TRANSACTION" });
+  *join(store, abilities) {
+    const claims = this.#claims, wait = this.#wait ?? limitOf(this.#patience);
     this.open();
     try {
-      if (store !== SQLITE) yield* requireTransaction(store, outside);
-      yield* this.#send(store, this.#claims, this.#wait ?? this.#patience, statementOf);
-      // SQLite is checked after the claim, because its driver may begin the transaction only with that statement.
-      if (store === SQLITE) yield* requireSqliteTransaction(outside);
+      if (store === SQLITE) {
+        yield* this.#sendToSqlite(claims, wait);
+        // Check this after the claim, because the driver may begin the transaction only with that statement.
+        yield* requireSqliteTransaction();
+      } else if (store === MYSQL) {
+        yield* this.#joinMysql(claims, wait, abilities);
+      } else {
+        yield* this.#joinPostgresql(claims, wait, abilities);
+      }
     } catch (error) {
       throw this.failed(error);
     }
@@ -100,67 +118,188 @@ class Fence {
     this.close();
   }
 
-  /** @param {Store} store @returns {Statements} */
-  *beforeWork(store) {
-    yield* this.#send(store, this.#claims, this.#wait ?? Infinity);
-    yield "SAVEPOINT fencelock";
+  /** @param {Claim[]} claims @param {number} wait @param {Abilities} abilities @returns {Statements} */
+  *#joinPostgresql(claims, wait, { bindsValues, runsScripts, mayLeaveTransaction }) {
+    if (!runsScripts) yield* whileOpen(POSTGRESQL, mayLeaveTransaction ? PROBE : [POSTGRESQL_PROBE], outside);
+    const statement = runsScripts ? [...PROBE, sql.postgresqlClaims(claims, wait)].join("; ")
+      : (bindsValues ? sql.boundPostgresqlClaims : sql.postgresqlClaims)(claims, wait);
+    yield* whileOpen(POSTGRESQL, this.#send(POSTGRESQL, claims, wait, statement), outside);
+  }
+
+  /** @param {Claim[]} claims @param {number} wait @param {Abilities} abilities @returns {Statements} */
+  *#joinMysql(claims, wait, { bindsValues, mayLeaveTransaction }) {
+    if (mayLeaveTransaction) yield* requireMysqlTransaction();
+    if (yield* this.#callMysqlKit(claims, wait, "join", bindsValues)) return;
+    if (!mayLeaveTransaction) yield* requireMysqlTransaction();
+    yield* this.#sendEachToMysql(claims, wait, (claim) => sql.mysqlClaim(claim, true, bindsValues));
+  }
+
+  /**
+   * Begins the transaction, makes the claims, and marks the transaction with a savepoint.
+   * @param {Store} store @param {string[]} opening The statements that begin the transaction. @returns {Statements}
+   */
+  *beforeWork(store, opening = []) {
+    const claims = this.#claims, wait = this.#wait ?? Infinity;
+    if (store === POSTGRESQL) {
+      yield* this.#send(store, claims, wait, [...opening, sql.postgresqlClaims(claims, wait), MARK].join("; "));
+      return;
+    }
+    for (const statement of opening) yield statement;
+    this.#isMarkedByKit = store === MYSQL
+      && (yield* this.#callMysqlKit(claims, wait, opening.includes("START TRANSACTION") ? "begun" : "first"));
+    if (this.#isMarkedByKit) return;
+    yield* this.#sendEach(store, claims, wait);
+    yield MARK;
   }
 
   /**
    * Verifies that the work did not end the transaction early, by releasing the savepoint from beforeWork(). A savepoint
-   * disappears with its transaction, so the release would then fail.
-   * @param {Store} store @returns {Statements}
+   * disappears with its transaction, so the release would then fail. Then checks the shared locks again, because the
+   * first claim of a resource does not wait for readers.
+   * @param {Store} store @param {string[]} closing The statement that commits, unless the driver sends it.
+   * @returns {Statements}
    */
-  *afterWork(store) {
-    yield* whileOpen(store, ["RELEASE SAVEPOINT fencelock"], (cause) => new FenceError("the fenced transaction ended " +
-      "early, because your code committed, rolled back or caught a database error: later statements were not protected",
-    { reason: "TRANSACTION_ENDED", cause }));
-    // Check the shared locks again, because the first claim of a resource does not wait for readers.
-    const shared = this.#claims.filter(({ isShared }) => isShared);
-    if (shared.length > 0) yield* this.#send(store, shared, this.#wait ?? Infinity);
+  *afterWork(store, closing = []) {
+    const shared = this.#claims.filter(({ isShared }) => isShared), wait = this.#wait ?? Infinity;
+    if (store === POSTGRESQL) {
+      yield* this.#commitInPostgresql(shared, wait, closing);
+      return;
+    }
+    if (!this.#isMarkedByKit) {
+      yield* whileOpen(store, [RELEASE_MARK], endedEarly);
+      yield* this.#sendEach(store, shared, wait);
+    } else if (!(yield* this.#callMysqlKit(shared, wait, "last"))) {
+      throw noKit(store, undefined); // The kit is being loaded again, or the work has changed the database.
+    }
     this.note("unknown");
+    for (const statement of closing) yield statement;
   }
 
-  /** @param {Store} store @param {Claim[]} claims @param {number} wait @param {StatementOf} statementOf @returns {Statements} */
-  *#send(store, claims, wait, statementOf = (claim) => store.statement(claim, false)) {
-    const isLimited = wait !== Infinity, restore = isLimited && store.restoreLimit;
-    const timer = isLimited ? undefined : setTimeout(() => warn("the claim of " +
-      `${claims.map((each) => each.resource).join(", ")} has waited for ${this.#patience / 1000} s, and is still waiting ` +
-      `because ${BLOCKER}. ${store.remedy}`), this.#patience).unref();
-    // Send exclusive claims first in SQLite: once a transaction has read, it no longer waits for the write lock.
-    const ordered = store === SQLITE ? [...claims].sort((a, b) => Number(a.isShared) - Number(b.isShared)) : claims;
-    if (isLimited && store.setLimit) yield store.setLimit(Math.min(Math.max(wait, 1), LIMIT_MAX));
-    for (const each of ordered) {
-      try {
-        yield statementOf(each);
-      } catch (error) {
-        clearTimeout(timer);
-        try {
-          if (restore && store !== POSTGRESQL) yield restore; // In PostgreSQL, the rollback restores the limit.
-        } catch {
-          // Ignore this error, so that the claim's error is reported.
-        }
-        if (reports(store, error, store.stale)) throw yield* staleError(store, each, error);
-        throw claimError(store, each, error, isLimited);
-      }
+  /** @param {Claim[]} shared @param {number} wait @param {string[]} closing @returns {Statements} */
+  *#commitInPostgresql(shared, wait, closing) {
+    const checks = shared.length > 0 ? [sql.postgresqlClaims(shared, wait)] : [];
+    const script = [RELEASE_MARK, ...checks, ...closing].join("; ");
+    try {
+      yield* whileOpen(POSTGRESQL, checks.length > 0 ? this.#send(POSTGRESQL, shared, wait, script) : [script], endedEarly);
+    } catch (error) {
+      // Only a refusal proves that the COMMIT has not run.
+      if (!reports(POSTGRESQL, error, [...POSTGRESQL.stale, ...POSTGRESQL.blocked])) this.note("unknown");
+      throw error;
     }
-    clearTimeout(timer);
-    if (restore) yield restore;
+  }
+
+  /**
+   * Makes all claims in one call. Returns false, and has done nothing, if the kit is too old for that, or the
+   * application has no grant on the procedure.
+   * @param {Claim[]} claims @param {number} wait @param {string} step @param {boolean} [bindsValues]
+   * @returns {Generator<string | BoundStatement, boolean, void>}
+   */
+  *#callMysqlKit(claims, wait, step, bindsValues) {
+    try {
+      yield* this.#send(MYSQL, claims, wait, sql.mysqlClaims(claims, wait, step, bindsValues));
+      return true;
+    } catch (error) {
+      if (reports(MYSQL, error, MYSQL_CANNOT_CALL)) return false;
+      if (reports(MYSQL, error, [MYSQL_OUTSIDE])) throw outside(error);
+      if (reports(MYSQL, error, [MYSQL_ACTIVE])) throw inTransaction();
+      if (reports(MYSQL, error, [MYSQL_ENDED])) throw endedEarly(error);
+      if (wait !== Infinity && reports(MYSQL, error, MYSQL_INTERRUPTED)) yield* ignoringError(sql.MYSQL_RESTORE_LIMIT);
+      throw error;
+    }
+  }
+
+  /** @param {Store} store @param {Claim[]} claims @param {number} wait @returns {Statements} */
+  *#sendEach(store, claims, wait) {
+    if (store === SQLITE) yield* this.#sendToSqlite(claims, wait);
+    else if (claims.length > 0) yield* this.#sendEachToMysql(claims, wait, (claim) => sql.mysqlClaim(claim, false));
+  }
+
+  /**
+   * @param {Claim[]} claims @param {number} wait @param {(claim: Claim) => string | BoundStatement} statementOf
+   * @returns {Statements}
+   */
+  *#sendEachToMysql(claims, wait, statementOf) {
+    const isLimited = wait !== Infinity;
+    if (isLimited) yield sql.mysqlLimit(wait);
+    try {
+      for (const claim of claims) yield* this.#send(MYSQL, [claim], wait, statementOf(claim));
+    } catch (error) {
+      if (isLimited) yield* ignoringError(sql.MYSQL_RESTORE_LIMIT);
+      throw error;
+    }
+    if (isLimited) yield sql.MYSQL_RESTORE_LIMIT;
+  }
+
+  /** @param {Claim[]} claims @param {number} wait @returns {Statements} */
+  *#sendToSqlite(claims, wait) {
+    // Send exclusive claims first: once a transaction has read, it no longer waits for the write lock.
+    for (const claim of [...claims].sort((a, b) => Number(a.isShared) - Number(b.isShared)))
+      yield* this.#send(SQLITE, [claim], wait, sql.sqliteClaim(claim));
+  }
+
+  /**
+   * Sends one statement that makes the claims, and translates its error.
+   * @param {Store} store @param {Claim[]} claims @param {number} wait @param {string | BoundStatement} statement
+   * @returns {Statements}
+   */
+  *#send(store, claims, wait, statement) {
+    const isLimited = wait !== Infinity;
+    const timer = isLimited || claims.length === 0 ? undefined : setTimeout(() => warn(`the claim of ${sql.namesOf(claims)} ` +
+      `has waited for ${this.#patience / 1000} s, and is still waiting because ${BLOCKER}. ${store.remedy}`),
+    this.#patience).unref();
+    try {
+      yield statement;
+    } catch (error) {
+      if (reports(store, error, store.stale)) throw yield* staleError(store, sql.failedClaim(store, claims, error), error);
+      if (reports(store, error, store.noKit)) throw noKit(store, error);
+      if (isLimited && reports(store, error, store.blocked)) throw blocked(store, sql.failedClaim(store, claims, error), error);
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
   }
 }
 
-/** @param {Store} store @param {Claim} claim @param {unknown} cause @param {boolean} isLimited */
-function claimError(store, { resource }, cause, isLimited) {
-  if (reports(store, cause, store.noKit)) return noKit(store, cause);
-  if (!isLimited || !reports(store, cause, store.blocked)) return cause;
+/** @param {number} wait */
+function limitOf(wait) {
+  return Math.min(Math.max(wait, 1), LIMIT_MAX);
+}
+
+/** @param {Store} store @param {Claim} claim @param {unknown} cause */
+function blocked(store, { resource }, cause) {
   return new FenceError(`${resource}: the claim timed out because ${BLOCKER}. Retry your transaction. ${store.remedy}`,
     { reason: "BLOCKED", cause });
 }
 
-/** @param {Store} store @param {string[]} statements @param {(cause: unknown) => Error} ended @returns {Statements} */
+/** @param {unknown} [cause] */
+function outside(cause) {
+  return new FenceError("a claim outside a transaction protects nothing: begin a transaction, and claim on its connection",
+    { reason: "NO_TRANSACTION", cause });
+}
+
+/** @param {unknown} cause */
+function endedEarly(cause) {
+  return new FenceError("the fenced transaction ended early, because your code committed, rolled back or caught a database " +
+    "error: later statements were not protected", { reason: "TRANSACTION_ENDED", cause });
+}
+
+/** Sends a statement that cleans up after an error. Its own error must not hide that one. @param {string} statement */
+function* ignoringError(statement) {
+  try {
+    yield statement;
+  } catch {
+    // The connection is probably broken, which its next statement reports.
+  }
+}
+
+/**
+ * @param {Store} store @param {Statements | string[]} statements @param {(cause: unknown) => Error} ended
+ * @returns {Statements}
+ */
 function* whileOpen(store, statements, ended) {
   try {
-    for (const statement of statements) yield statement;
+    if (Array.isArray(statements)) for (const statement of statements) yield statement;
+    else yield* statements;
   } catch (error) {
     throw reports(store, error, store.ended) ? ended(error) : error;
   }
@@ -174,24 +313,24 @@ function noKit(store, cause) {
     { reason: "NO_KIT", cause });
 }
 
-/** @param {Store} store @param {() => Error} outside @returns {Statements} */
-function* requireTransaction(store, outside) {
+/** @returns {Statements} */
+function* requireMysqlTransaction() {
   try {
-    yield* whileOpen(store, ["SAVEPOINT fencelock_probe", "RELEASE SAVEPOINT fencelock_probe"], outside);
+    yield* whileOpen(MYSQL, PROBE, outside);
     return;
   } catch (error) {
-    if (store !== MYSQL || !reports(store, error, [MYSQL_CANNOT_PREPARE])) throw error;
+    if (!reports(MYSQL, error, [MYSQL_CANNOT_PREPARE])) throw error;
   }
   try {
     yield "/* fence */ CALL fencelock_require_transaction()";
   } catch (error) {
-    if (reports(store, error, [MYSQL_OUTSIDE])) throw outside();
-    throw reports(store, error, store.noKit) ? noKit(store, error) : error;
+    if (reports(MYSQL, error, [MYSQL_OUTSIDE])) throw outside();
+    throw reports(MYSQL, error, MYSQL.noKit) ? noKit(MYSQL, error) : error;
   }
 }
 
-/** @param {() => Error} outside @returns {Statements} */
-function* requireSqliteTransaction(outside) {
+/** @returns {Statements} */
+function* requireSqliteTransaction() {
   try {
     yield "BEGIN";
   } catch (error) {

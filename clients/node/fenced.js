@@ -83,11 +83,10 @@ async function transactOnLink(link, plan) {
       return result;
     } catch (error) {
       // If the rollback fails too, the original error is still the one that is thrown.
-      isReusable = await link.connection.query("ROLLBACK").then(() => true, () => false);
+      isReusable = await link.connection.query("ROLLBACK").then(() => link.restore?.()).then(() => true, () => false);
       throw error;
     }
   } finally {
-    if (isReusable) await link.restore?.().catch(() => { isReusable = false; });
     if (!wasBusy) busy.delete(link.identity);
     // Close the application's own connection if the rollback failed. The transaction may still be open, so the
     // application's later writes would never commit.
@@ -99,11 +98,9 @@ async function transactOnLink(link, plan) {
 /** @param {Link} link @param {Plan} plan */
 async function beginAndCommit(link, { fence, isolation, work }) {
   const execute = (/** @type {string} */ sql) => link.connection.query(sql);
-  await link.begin(isolation);
-  await drive(fence.beforeWork(link.store), execute);
+  await drive(fence.beforeWork(link.store, link.opening(isolation)), execute);
   const result = await runWork(link, work);
-  await drive(fence.afterWork(link.store), execute);
-  await execute("COMMIT");
+  await drive(fence.afterWork(link.store, link.closing()), execute);
   fence.note("committed");
   return result;
 }

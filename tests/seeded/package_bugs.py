@@ -65,9 +65,11 @@ PYTHON_CLAIM = {
 
 NODE_CLAIM = {
     "fence.js": [
-        ("accepts_stale_token", "throw yield* staleError(store, each, error)", "continue"),
-        ("needs_no_transaction", "if (store !== SQLITE) yield* requireTransaction(store, outside);", ""),
-        ("claims_first_name_only", "this.#claims, this.#wait ?? this", "[this.#claims[0]], this.#wait ?? this"),
+        ("accepts_stale_token", "throw yield* staleError(store, sql.failedClaim(store, claims, error), error)",
+         "return"),
+        ("needs_no_transaction", "[...PROBE, sql.postgresqlClaims", "[sql.postgresqlClaims"),
+        ("claims_first_name_only", "this.#claims, wait = this.#wait ?? limitOf",
+         "[this.#claims[0]], wait = this.#wait ?? limitOf"),
         ("accepts_old_snapshot", "store.statement(claim, true)", "store.statement(claim, false)"),
     ],
     "fence-stores.js": [
