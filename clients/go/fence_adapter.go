@@ -24,25 +24,34 @@ type sqlTransaction interface {
 	Commit() error
 }
 
-func adaptTransaction(ctx context.Context, given any) (executor, *fenceStore, error) {
+// useTransaction makes f send its statements through the application's transaction.
+func (f *fence) useTransaction(ctx context.Context, given any) error {
 	tx := unwrapTransaction(given)
 	if isNil(tx) {
-		return nil, nil, invalidArgument("tx", "the transaction is nil: check the error of the call that began it")
+		return invalidArgument("tx", "the transaction is nil: check the error of the call that began it")
 	}
 	if standard, ok := tx.(sqlTransaction); ok {
-		store, err := storeOf(ctx, standard)
-		return sqlExecutor(standard), store, err
+		return f.useSQL(ctx, standard)
 	}
 	execute := pgxExecutor(tx)
 	if _, ok := tx.(PgxTx); ok && execute != nil {
-		return execute, postgresqlStore, nil
+		f.execute, f.store, f.runsScripts = execute, postgresqlStore, true
+		return nil
 	}
 	if _, ok := tx.(sqlHandle); ok || execute != nil {
-		return nil, nil, fenceError("NO_TRANSACTION", fmt.Sprintf(
+		return fenceError("NO_TRANSACTION", fmt.Sprintf(
 			"this %T is not a transaction, so a claim would protect nothing: begin a transaction, and pass that", given), nil)
 	}
-	return nil, nil, invalidArgument("tx", fmt.Sprintf(
+	return invalidArgument("tx", fmt.Sprintf(
 		"cannot claim in a %T: pass a *sql.Tx, a *sqlx.Tx, a pgx.Tx, or the *gorm.DB of a transaction", given))
+}
+
+func (f *fence) useSQL(ctx context.Context, tx sqlTransaction) (err error) {
+	f.execute, f.store, f.bindsParameters = sqlExecutor(tx), knownDrivers[driverPackage(tx)], true
+	if f.runsScripts = f.store == postgresqlStore; f.store == nil {
+		f.store, err = storeOf(ctx, tx)
+	}
+	return err
 }
 
 // unwrapTransaction returns the underlying transaction of a GORM or sqlx object. The claim bypasses the framework,

@@ -5,8 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log"
-	"math"
 	"sort"
 	"time"
 
@@ -15,14 +13,9 @@ import (
 
 const (
 	defaultTTL = 10 * time.Second
-	limitMax   = math.MaxInt32 * time.Millisecond // limitMax is the largest lock_timeout that PostgreSQL accepts.
 	blocker    = "another transaction has the fence row locked. That transaction belongs to a paused holder, or was left " +
 		"open after its lock was released"
 	outside = "a claim outside a transaction protects nothing: begin a transaction, and claim on its connection"
-
-	mysqlCannotPrepare = "Error 1295"
-	// mysqlOutside is the error that fencelock_require_transaction() raises outside a transaction.
-	mysqlOutside = "Error 32008"
 )
 
 // ClaimIn fences a transaction that you or your framework manage. It records the lock's token in the database, or
@@ -37,10 +30,9 @@ func ClaimIn(ctx context.Context, tx any, lock Grant, options ...FenceOption) er
 	} else if ctx == nil {
 		return nilArgument("ctx")
 	}
-	if f.execute, f.store, err = adaptTransaction(ctx, tx); err != nil {
+	if err := f.useTransaction(ctx, tx); err != nil {
 		return err
 	}
-	f.bindsParameters = true
 	return f.claimJoined(ctx)
 }
 
@@ -62,7 +54,7 @@ func Claim(ctx context.Context, execute func(ctx context.Context, statement stri
 	case stores[store] == nil:
 		return unknownStore(store)
 	}
-	f.store = stores[store]
+	f.store, f.mayLeaveTransaction = stores[store], true
 	f.execute = func(ctx context.Context, statement string, _ ...any) error { return execute(ctx, statement) }
 	return f.claimJoined(ctx)
 }
@@ -96,9 +88,13 @@ type fence struct {
 	// read.
 	isJoined bool
 
-	// bindsParameters is true if the resource and token are sent as parameters. All claims then have the same SQL text,
-	// so they do not fill the driver's statement cache.
-	bindsParameters bool
+	// mayLeaveTransaction is true for the application's own function, which might run each statement in a transaction
+	// of its own. Only a probe of two statements detects that.
+	mayLeaveTransaction bool
+
+	bindsParameters bool // whether execute takes parameters
+	runsScripts     bool // whether execute takes several statements in one text
+	isMarkedByKit   bool // whether MySQL's kit has set the savepoint that marks the transaction
 }
 
 func newFence(lock Grant, options []FenceOption) (*fence, error) {
@@ -169,42 +165,6 @@ func (f *fence) failed(err error) error {
 	return err
 }
 
-func (f *fence) join(ctx context.Context) error {
-	if f.store != sqliteStore {
-		if err := f.requireTransaction(ctx); err != nil {
-			return err
-		}
-	}
-	if err := f.send(ctx, f.claims); err != nil || f.store != sqliteStore {
-		return err
-	}
-	// For SQLite, test for an open transaction only after the claim, because the driver may begin it with that
-	// statement. BEGIN fails if one is open.
-	if err := f.execute(ctx, "BEGIN"); hasSQLCode(err, []string{"cannot start a transaction within"}) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return fenceError("NO_TRANSACTION", outside, f.execute(ctx, "ROLLBACK"))
-}
-
-func (f *fence) requireTransaction(ctx context.Context) error {
-	ended := f.store.ended
-	err := f.execute(ctx, "SAVEPOINT fencelock_probe")
-	if err == nil {
-		err = f.execute(ctx, "RELEASE SAVEPOINT fencelock_probe")
-	} else if f.store == mysqlStore && hasSQLCode(err, []string{mysqlCannotPrepare}) {
-		ended = []string{mysqlOutside}
-		if err = f.execute(ctx, "CALL fencelock_require_transaction()"); hasSQLCode(err, f.store.noKit) {
-			return f.noKit(err)
-		}
-	}
-	if hasSQLCode(err, ended) {
-		return fenceError("NO_TRANSACTION", outside, err)
-	}
-	return err
-}
-
 func (f *fence) noKit(driver error) error {
 	message := fmt.Sprintf(
 		"this database has no fence, or its fence is outdated: load the output of `fencelock fence %s`", f.store.name)
@@ -212,63 +172,4 @@ func (f *fence) noKit(driver error) error {
 		message += ". Guards may be missing too: check `SELECT * FROM fencelock.guards()` after the load"
 	}
 	return fenceError("NO_KIT", message, driver)
-}
-
-func (f *fence) send(ctx context.Context, claims []fenceClaim) error {
-	wait := Forever
-	if f.wait != nil {
-		wait = *f.wait
-	} else if f.isJoined {
-		// Limit the wait by default. The blocking transaction may itself be waiting for a lock, and neither the
-		// database nor the cluster detects that deadlock.
-		wait = f.patience
-	}
-	// Send exclusive claims first: once a transaction has read, SQLite no longer lets it wait for the write lock.
-	if f.store == sqliteStore {
-		sort.SliceStable(claims, func(i, j int) bool { return !claims[i].isShared && claims[j].isShared })
-	}
-	if wait == Forever || f.store == sqliteStore {
-		return f.sendEach(ctx, claims, wait != Forever)
-	}
-	units := (clock.Min(clock.Max(wait, 1), limitMax) + f.store.limitUnit - 1) / f.store.limitUnit
-	if err := f.execute(ctx, fmt.Sprintf(f.store.setLimit, int64(units))); err != nil {
-		return err
-	}
-	err := f.sendEach(ctx, claims, true)
-	if err == nil {
-		return f.execute(ctx, f.store.restoreLimit)
-	} else if f.store != postgresqlStore { // In PostgreSQL, the rollback restores the limit.
-		_ = f.execute(ctx, f.store.restoreLimit)
-	}
-	return err
-}
-
-func (f *fence) sendEach(ctx context.Context, claims []fenceClaim, isLimited bool) error {
-	for _, claim := range claims {
-		statement, arguments, err := f.store.statement(claim, f.isJoined, f.bindsParameters)
-		if err != nil {
-			return err
-		}
-		resource := claim.resource
-		timer := time.AfterFunc(f.patience, func() {
-			if !isLimited {
-				log.Printf("fencelock: the claim of %s has waited for %v, and is still waiting because %s. %s",
-					resource, f.patience, blocker, f.store.remedy)
-			}
-		})
-		err = f.execute(ctx, statement, arguments...)
-		timer.Stop()
-		switch {
-		case hasSQLCode(err, f.store.stale):
-			return f.staleError(ctx, claim, err)
-		case hasSQLCode(err, f.store.noKit):
-			return f.noKit(err)
-		case isLimited && hasSQLCode(err, f.store.blocked):
-			return fenceError("BLOCKED", fmt.Sprintf("%s: the claim timed out because %s. Retry your transaction. %s",
-				resource, blocker, f.store.remedy), err)
-		case err != nil:
-			return err
-		}
-	}
-	return nil
 }

@@ -2,13 +2,9 @@ package fencelock
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"strconv"
+	"reflect"
 	"strings"
-	"time"
-	"unicode/utf8"
 )
 
 // Store identifies the kind of database for [Claim] and [Kit].
@@ -21,20 +17,9 @@ const (
 	SQLite     Store = "sqlite"
 )
 
-// fenceStore describes how to use the fence of one kind of database, as installed by its SQL kit in fence/. It has the
-// statements to send, and the error codes to pass to hasSQLCode.
-//
-// So that every driver can run them, statements with literals contain no characters that drivers treat as placeholders,
-// and return no result that must be read.
+// fenceStore has the error codes of one kind of database's SQL kit in fence/, to pass to hasSQLCode.
 type fenceStore struct {
-	name               Store
-	claim, checkShared string
-	literal            func(resource string) string
-	placeholders       []any // the driver's placeholders for the resource and the token
-	// These statements set and restore the limit on the wait for a row lock. If the application has set a shorter
-	// limit, that limit stays. SQLite has neither statement, and uses the connection's busy timeout.
-	setLimit, restoreLimit       string
-	limitUnit                    time.Duration
+	name                         Store
 	stale, noKit, ended, blocked []string
 	// remedy is the advice in the message about a claim that waits for a paused holder.
 	remedy string
@@ -42,57 +27,67 @@ type fenceStore struct {
 
 var (
 	postgresqlStore = &fenceStore{
-		name:         PostgreSQL,
-		claim:        "SELECT fencelock.claim(convert_from(decode(%s, 'hex'), 'UTF8'), %v)",
-		checkShared:  "SELECT fencelock.check_shared(convert_from(decode(%s, 'hex'), 'UTF8'), %v)",
-		literal:      func(resource string) string { return fmt.Sprintf("'%x'", resource) },
-		placeholders: []any{"$1", "$2"},
-		setLimit: "SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) " +
-			"AS interval) NOT BETWEEN '1ms' AND '%[1]dms' THEN set_config('lock_timeout', '%[1]d', true) END",
-		restoreLimit: "SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)",
-		limitUnit:    time.Millisecond,
-		stale:        []string{"FL001"},
-		noKit:        []string{"3F000", "42883"},
-		ended:        []string{"25P01", "25P02", "3B001"},
-		blocked:      []string{"55P03"},
-		remedy:       "Call fencelock.set_idle_timeout() once, so that PostgreSQL ends a paused transaction",
+		name:    PostgreSQL,
+		stale:   []string{"FL001"},
+		noKit:   []string{"3F000", "42883"},
+		ended:   []string{"25P01", "25P02", "3B001"},
+		blocked: []string{"55P03"},
+		remedy:  "Call fencelock.set_idle_timeout() once, so that PostgreSQL ends a paused transaction",
 	}
 	mysqlStore = &fenceStore{
-		name:         MySQL,
-		claim:        "CALL fencelock_claim(%s, %v)",
-		checkShared:  "CALL fencelock_check_shared(%s, %v)",
-		literal:      func(resource string) string { return fmt.Sprintf("X'%x'", resource) },
-		placeholders: []any{"UNHEX(?)", "?"},
-		setLimit: "SET @fencelock_wait = @@innodb_lock_wait_timeout, " +
-			"innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, %d) AS UNSIGNED)",
-		restoreLimit: "SET innodb_lock_wait_timeout = @fencelock_wait",
-		limitUnit:    time.Second,
-		stale:        []string{"Error 32001"},
-		noKit:        []string{"Error 1305"},
-		ended:        []string{"Error 1305"},
-		blocked:      []string{"Error 1205"},
-		remedy:       "Set idle_transaction_timeout (MySQL: wait_timeout) on the application's connections, so that the server ends a paused transaction",
+		name:    MySQL,
+		stale:   []string{"Error 32001"},
+		noKit:   []string{"Error 1305"},
+		ended:   []string{"Error 1305"},
+		blocked: []string{"Error 1205"},
+		remedy:  "Set idle_transaction_timeout (MySQL: wait_timeout) on the application's connections, so that the server ends a paused transaction",
 	}
 	sqliteStore = &fenceStore{
-		name:  SQLite,
-		claim: "INSERT INTO fencelock_claim VALUES (%s, %v)",
-		// This query fails with an integer overflow if a higher token is recorded. Otherwise the reader keeps this
-		// snapshot, so it needs no write lock.
-		checkShared: "SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT %s AS name) " +
-			"WHERE resource IN (name, CAST(name AS BLOB)) AND token > %v",
-		literal:      sqliteLiteral,
-		placeholders: []any{"?", "?"},
-		stale:        []string{"fencelock: stale token", "integer overflow"},
-		noKit:        []string{"no such table"},
-		ended:        []string{"no such savepoint"},
-		blocked:      []string{"database is locked"},
-		remedy:       "End the process that has the write lock: SQLite never ends a paused transaction",
+		name:    SQLite,
+		stale:   []string{"fencelock: stale token", "integer overflow"},
+		noKit:   []string{"no such table"},
+		ended:   []string{"no such savepoint"},
+		blocked: []string{"database is locked"},
+		remedy:  "End the process that has the write lock: SQLite never ends a paused transaction",
 	}
 	stores = map[Store]*fenceStore{PostgreSQL: postgresqlStore, MySQL: mysqlStore, SQLite: sqliteStore}
 )
 
-// storeOf finds out which kind of database tx uses. It sends a query, because tracing wrappers hide the type of the
-// driver. The query reads no table, so MySQL and SQLite do not take a snapshot yet.
+// knownDrivers has the stores of the usual drivers, by the path of their package. Those for PostgreSQL can run several
+// statements in one text.
+var knownDrivers = map[string]*fenceStore{
+	"github.com/lib/pq":              postgresqlStore,
+	"github.com/jackc/pgx/v5/stdlib": postgresqlStore,
+	"github.com/go-sql-driver/mysql": mysqlStore,
+}
+
+// driverPackage returns the path of the package that implements the driver of a *sql.Tx, or "" if it cannot tell.
+// database/sql has no method for that, so this looks at the types of fields that never change.
+func driverPackage(tx any) string {
+	connector := field(field(reflect.ValueOf(tx), "db"), "connector")
+	if connector.IsValid() && connector.Type().PkgPath() == "database/sql" { // It wraps a driver without a connector.
+		connector = field(connector, "driver")
+	}
+	if !connector.IsValid() {
+		return ""
+	}
+	return connector.Type().PkgPath()
+}
+
+// field returns what a struct's field refers to, or the zero Value.
+func field(object reflect.Value, name string) reflect.Value {
+	if object = reflect.Indirect(object); object.Kind() != reflect.Struct {
+		return reflect.Value{}
+	}
+	value := object.FieldByName(name)
+	for value.Kind() == reflect.Interface || value.Kind() == reflect.Pointer {
+		value = value.Elem()
+	}
+	return value
+}
+
+// storeOf finds out which kind of database tx uses. It sends a query, for a driver that is unknown or hidden by a
+// tracing wrapper. The query reads no table, so MySQL and SQLite do not take a snapshot yet.
 func storeOf(ctx context.Context, tx sqlTransaction) (*fenceStore, error) {
 	var version string
 	err := tx.QueryRowContext(ctx, "SELECT version()").Scan(&version)
@@ -107,45 +102,6 @@ func storeOf(ctx context.Context, tx sqlTransaction) (*fenceStore, error) {
 		return mysqlStore, nil
 	}
 	return nil, invalidArgument("db", "there is no fence for "+version+": use PostgreSQL, MySQL or SQLite")
-}
-
-func (s *fenceStore) statement(claim fenceClaim, mayHaveRead, bindsParameters bool) (string, []any, error) {
-	format := s.claim
-	switch {
-	case s == mysqlStore && len(claim.resource) > 512 && strings.Contains(claim.resource, slotSeparator):
-		return "", nil, invalidArgument("lock", "the lock's name and permit number together exceed MySQL's limit of 512 "+
-			"bytes: use a shorter name")
-	case s == mysqlStore && mayHaveRead:
-		format = "CALL fencelock_join(%s, %v, " + strconv.FormatBool(claim.isShared) + ")"
-	case claim.isShared:
-		format = s.checkShared
-	}
-	if !bindsParameters {
-		return fmt.Sprintf(format, s.literal(claim.resource), claim.token), nil, nil
-	}
-	resource := claim.resource
-	if s != sqliteStore { // Send the resource in hexadecimal, so that the connection's encoding cannot change it.
-		resource = hex.EncodeToString([]byte(resource))
-	}
-	return fmt.Sprintf(format, s.placeholders...), []any{resource, int64(claim.token)}, nil
-}
-
-// sqliteLiteral returns an SQLite expression for text. Valid UTF-8 is built from code points, because casting a blob
-// would depend on the database's encoding.
-func sqliteLiteral(text string) string {
-	if !utf8.ValidString(text) {
-		return fmt.Sprintf("CAST(X'%x' AS TEXT)", text)
-	}
-	literal := "char("
-	for i, character := range []rune(text) {
-		if i%100 != 0 {
-			literal += ", "
-		} else if i > 0 { // Start a new char() call, so that none has more than 100 arguments.
-			literal += ") || char("
-		}
-		literal += strconv.Itoa(int(character))
-	}
-	return literal + ")"
 }
 
 // hasSQLCode reports whether err, or an error that it wraps, contains one of the codes. It looks at the SQLSTATE if the

@@ -13,6 +13,7 @@ type fencedTx struct {
 	*sql.Tx
 	conn          *sql.Conn
 	wasAutocommit bool
+	isCommitted   bool
 }
 
 // beginFenced begins a transaction on a dedicated connection. Like sql.DB.BeginTx, it skips idle connections that the
@@ -44,6 +45,12 @@ func (t *fencedTx) suspendAutocommit(ctx context.Context) error {
 	return err
 }
 
+func (t *fencedTx) commit() error {
+	err := t.Commit()
+	t.isCommitted = err == nil
+	return err
+}
+
 // close rolls back what is not committed, and returns the connection to the pool.
 func (t *fencedTx) close(ctx context.Context) {
 	defer t.conn.Close()
@@ -51,8 +58,11 @@ func (t *fencedTx) close(ctx context.Context) {
 	if !t.wasAutocommit {
 		return
 	}
-	// Turning autocommit on would commit an open transaction, so roll back first.
-	for _, statement := range []string{"ROLLBACK", "SET autocommit = 1"} {
+	statements := []string{"SET autocommit = 1"}
+	if !t.isCommitted { // Turning autocommit on would commit an open transaction, so roll back first.
+		statements = append([]string{"ROLLBACK"}, statements...)
+	}
+	for _, statement := range statements {
 		if _, err := t.conn.ExecContext(ctx, statement); err != nil {
 			t.conn.Raw(func(any) error { return driver.ErrBadConn }) // this makes the pool discard the connection
 			return

@@ -3,7 +3,6 @@ package fencelock
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"math"
 	"reflect"
@@ -120,65 +119,38 @@ func (f *fence) transact(ctx context.Context, db *sql.DB, work func(context.Cont
 		return err
 	}
 	defer tx.close(ctx)
-	f.store, err = storeOf(ctx, tx.Tx)
+	err = f.useSQL(ctx, tx.Tx)
 	if err == nil && f.store == mysqlStore {
 		err = tx.suspendAutocommit(ctx)
+	}
+	if err == nil {
+		err = f.beforeWork(ctx)
+	}
+	if err == nil {
+		err = runWork(ctx, db, tx.Tx, work)
 	}
 	if err != nil {
 		return err
 	}
-	f.execute = sqlExecutor(tx)
-	return f.run(ctx, db, func(ctx context.Context) error { return work(ctx, tx.Tx) }, tx.Commit)
+	return f.checkAndCommit(ctx, tx.commit)
 }
 
-// run sends the claims, calls work, and commits. The caller has just begun the transaction on db.
-func (f *fence) run(ctx context.Context, db any, work func(context.Context) error, commit func() error) error {
+// runWork calls work with a context that tells a nested call of the fenced transaction on db.
+func runWork[Tx any](ctx context.Context, db any, tx Tx, work func(context.Context, Tx) error) error {
 	var isOpen atomic.Bool
 	isOpen.Store(true)
 	defer isOpen.Store(false)
-	ctx = context.WithValue(ctx, fencedKeyOf(db), &isOpen)
-	if err := f.send(ctx, f.claims); err != nil {
+	return work(context.WithValue(ctx, fencedKeyOf(db), &isOpen), tx)
+}
+
+func (f *fence) checkAndCommit(ctx context.Context, commit func() error) error {
+	if err := f.afterWork(ctx); err != nil {
 		return err
-	}
-	if err := f.runInSavepoint(ctx, work); err != nil {
-		return err
-	}
-	// Check the shared locks again, because the first claim of a resource does not wait for readers.
-	var shared []fenceClaim
-	for _, claim := range f.claims {
-		if claim.isShared {
-			shared = append(shared, claim)
-		}
-	}
-	if shared != nil {
-		if err := f.send(ctx, shared); err != nil {
-			return err
-		}
 	}
 	f.note(CommitUnknown)
 	err := commit()
 	if err == nil {
 		f.note(Committed)
-	}
-	return err
-}
-
-// runInSavepoint calls work, and returns an error if work ended the transaction early. It detects that with a
-// savepoint, which disappears with its transaction.
-func (f *fence) runInSavepoint(ctx context.Context, work func(context.Context) error) error {
-	if err := f.execute(ctx, "SAVEPOINT fencelock"); err != nil {
-		return err
-	}
-	if err := work(ctx); err != nil {
-		return err
-	}
-	err := f.execute(ctx, "RELEASE SAVEPOINT fencelock")
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case errors.Is(err, sql.ErrTxDone) || hasMessage(err, pgxTxClosed) || hasSQLCode(err, f.store.ended):
-		return fenceError("TRANSACTION_ENDED", "the fenced transaction ended early, because your code committed, rolled "+
-			"back or ignored a database error: later statements were not protected", err)
 	}
 	return err
 }

@@ -40,12 +40,11 @@ GO_LEASE = {
 }
 
 GO_CLAIM = {
-    "fence_claim.go": [
+    "fence_send.go": [
         ("accepts_stale_token", "case hasSQLCode(err, f.store.stale):",
-         "case hasSQLCode(err, f.store.stale):\ncase false:"),
-        ("needs_no_transaction", "err := f.requireTransaction(ctx); err != nil", "err := ctx.Err(); err != nil"),
-        ("claims_first_name_only", "f.send(ctx, f.claims)", "f.send(ctx, f.claims[:1])"),
-        ("accepts_old_snapshot", "statement(claim, f.isJoined,", "statement(claim, false,"),
+         "case hasSQLCode(err, f.store.stale):\nreturn nil\ncase false:"),
+        ("needs_no_transaction", "script = []string{probe, releaseProbe}", "script = nil"),
+        ("claims_first_name_only", "f.joinPostgresql(ctx, f.claims)", "f.joinPostgresql(ctx, f.claims[:1])"),
     ],
     "fenced.go": [
         ("writer_only_checks", 'm.Name, token, m.Mode == "shared"', "m.Name, token, true"),
