@@ -83,7 +83,7 @@ JAVA_CLAIM = {
     "dev/fencelock/Fence.java": [
         ("needs_no_transaction", "if (store != FenceStore.SQLITE)", "if (false)"),
         ("accepts_auto_commit", "throw FenceException.noTransaction(null);\n            sendOn(", ";\nsendOn("),
-        ("claims_first_name_only", "(connection), claims, Past", "(connection), claims.subList(0, 1), Past"),
+        ("claims_first_name_only", "(connection), claims, past", "(connection), claims.subList(0, 1), past"),
         ("accepts_old_snapshot", "(connection), claims, Past.MAY_HAVE_READ", "(connection), claims, Past.NOTHING"),
         ("writer_only_checks", "member.mode() != Mode.EXCLUSIVE", "true"),
     ],

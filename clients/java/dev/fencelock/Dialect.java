@@ -20,7 +20,7 @@ import java.util.stream.IntStream;
 enum Dialect {
     // So that any Fence.Executor can run them, the statements have no parameters, contain no characters that drivers
     // treat as placeholders, and return no result that must be read.
-    POSTGRESQL("SELECT fencelock.claim(%s, %s)", "SELECT fencelock.check_shared(%s, %s)",
+    POSTGRESQL(null, null, // Its statements are in ClaimBatch.
         List.of("FL001"), List.of("3F000", "42883"), List.of("25P01", "25P02", "3B001"), List.of("55P03")),
     MYSQL("CALL fencelock_claim(%s, %s)", "CALL fencelock_check_shared(%s, %s)",
         List.of("32001"), List.of("1305"), List.of("1305"), List.of("1205")),
@@ -52,6 +52,7 @@ enum Dialect {
      * characters.
      */
     static final String SLOT_SEPARATOR = "\u001f";
+    private static final String MYSQL_RESTORE_LIMIT = "SET innodb_lock_wait_timeout = @fencelock_wait";
     private static final int MYSQL_RESOURCE_MAX = 512;
     private static final int SQLITE_ARGUMENTS_MAX = 100;
     // The largest lock_timeout that PostgreSQL accepts.
@@ -149,7 +150,7 @@ enum Dialect {
         }
     }
 
-    private FenceException noKit(Throwable cause) {
+    FenceException noKit(Throwable cause) {
         if (this == H2)
             return new FenceException("NO_KIT", "this database has no fence: add this line to schema.sql or to a migration: "
                 + H2Fence.KIT, cause);
@@ -163,28 +164,47 @@ enum Dialect {
      * application has set a shorter limit, that limit stays. SQLite and H2 use their own timeouts instead.
      */
     void send(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
+        if (this == POSTGRESQL)
+            new ClaimBatch(claims, limit).sendToPostgresql(executor, past, "%s");
+        else if (this != MYSQL || !sendTogetherToMysql(executor, claims, past, limit))
+            sendEach(executor, claims, past, limit);
+    }
+
+    private boolean sendTogetherToMysql(Fence.Executor executor, List<Claim> claims, Past past, Duration limit)
+        throws SQLException {
+        // An older kit answers this call with an error. The application's own executor must not see that, because JPA
+        // would mark its transaction for rollback.
+        return executor instanceof PreparingExecutor preparing && past != Past.HAS_CLAIMED
+            && new ClaimBatch(claims, limit).sendToMysql(preparing, "join");
+    }
+
+    /** Like {@link #send}, with a statement for each claim. It is not for PostgreSQL. */
+    void sendEach(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
         // Send exclusive claims first: once a transaction has read, SQLite no longer lets it wait for the write lock.
         if (this == SQLITE)
             claims = claims.stream().sorted(Comparator.comparing(Claim::isShared)).toList();
-        boolean setsLimit = limit != null && this != SQLITE && this != H2;
-        String restore = this == MYSQL ? "SET innodb_lock_wait_timeout = @fencelock_wait"
-            : "SELECT set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)";
+        boolean setsLimit = limit != null && this == MYSQL;
         if (setsLimit)
-            executor.execute(limitSql(limit.compareTo(LIMIT_MAX) < 0 ? Math.max(limit.toMillis(), 1) : LIMIT_MAX.toMillis()));
+            executor.execute("SET @fencelock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = "
+                + "CAST(LEAST(@@innodb_lock_wait_timeout, " + (milliseconds(limit) + 999) / 1000 + ") AS UNSIGNED)");
         try {
             for (Claim claim : claims)
                 send(executor, claim, past, limit != null);
         } catch (SQLException | RuntimeException error) {
-            try {
-                if (setsLimit && this != POSTGRESQL) // In PostgreSQL, the rollback restores the limit.
-                    executor.execute(restore);
-            } catch (SQLException | RuntimeException later) {
-                error.addSuppressed(later);
-            }
+            if (setsLimit)
+                restoreMysqlLimit(executor, error);
             throw error;
         }
         if (setsLimit)
-            executor.execute(restore);
+            executor.execute(MYSQL_RESTORE_LIMIT);
+    }
+
+    static void restoreMysqlLimit(Fence.Executor executor, Exception failure) {
+        try {
+            executor.execute(MYSQL_RESTORE_LIMIT);
+        } catch (SQLException | RuntimeException later) {
+            failure.addSuppressed(later);
+        }
     }
 
     /** Returns the advice for the message about a claim that waits for a paused holder. */
@@ -198,22 +218,22 @@ enum Dialect {
         };
     }
 
-    private String limitSql(long ms) {
-        if (this == MYSQL)
-            return "SET @fencelock_wait = @@innodb_lock_wait_timeout, "
-                + "innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, " + (ms + 999) / 1000 + ") AS UNSIGNED)";
-        return "SELECT CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
-            + "NOT BETWEEN '1ms' AND '%1$sms' THEN set_config('lock_timeout', '%1$s', true) END".formatted(ms);
+    static long milliseconds(Duration limit) {
+        return limit.compareTo(LIMIT_MAX) < 0 ? Math.max(limit.toMillis(), 1) : LIMIT_MAX.toMillis();
+    }
+
+    static void requireMysqlLength(Claim claim) {
+        if (claim.resource.contains(SLOT_SEPARATOR) && claim.resource.getBytes(UTF_8).length > MYSQL_RESOURCE_MAX)
+            throw new InvalidArgument("lock", "the lock's name and permit number together exceed MySQL's limit of 512 "
+                + "bytes: use a shorter name");
     }
 
     private void send(Fence.Executor executor, Claim claim, Past past, boolean isLimited) throws SQLException {
-        if (this == MYSQL && claim.resource.contains(SLOT_SEPARATOR)
-            && claim.resource.getBytes(UTF_8).length > MYSQL_RESOURCE_MAX)
-            throw new InvalidArgument("lock", "the lock's name and permit number together exceed MySQL's limit of 512 "
-                + "bytes: use a shorter name");
+        if (this == MYSQL)
+            requireMysqlLength(claim);
         String sql = claim.isShared ? checkSharedSql : claimSql;
         if (past == Past.HAS_CLAIMED)
-            sql = this == MYSQL ? "CALL fencelock_check(%s, %s)" : "SELECT fencelock.check(%s, %s)";
+            sql = "CALL fencelock_check(%s, %s)"; // SQLite and H2 never have this past.
         else if (past == Past.MAY_HAVE_READ && this == MYSQL)
             sql = "CALL fencelock_join(%s, %s, " + claim.isShared + ")";
         try {
@@ -225,17 +245,22 @@ enum Dialect {
             else
                 executor.execute(sql.formatted(literal(claim.resource), claim.token));
         } catch (SQLException | RuntimeException error) {
-            if (reports(error, stale))
-                throw StaleToken.error(this, executor, claim, error);
-            if (reports(error, UNCLAIMED))
-                throw FenceException.inTransaction(error);
-            if (reports(error, noKit))
-                throw noKit(error);
-            if ((isLimited || this == H2) && reports(error, blocked))
-                throw new FenceException("BLOCKED", claim.resource + ": the claim timed out because " + BLOCKER
-                    + ". Retry your transaction. " + remedy(), error);
+            throwIfRefused(executor, claim, isLimited, error);
             throw error;
         }
+    }
+
+    /** Throws the package's own exception if the error is one of the fence's. */
+    void throwIfRefused(Fence.Executor executor, Claim claim, boolean isLimited, Exception error) {
+        if (reports(error, stale))
+            throw StaleToken.error(this, executor, claim, error);
+        if (reports(error, UNCLAIMED))
+            throw FenceException.inTransaction(error);
+        if (reports(error, noKit))
+            throw noKit(error);
+        if ((isLimited || this == H2) && reports(error, blocked))
+            throw new FenceException("BLOCKED", claim.resource + ": the claim timed out because " + BLOCKER
+                + ". Retry your transaction. " + remedy(), error);
     }
 
     /**
@@ -254,22 +279,9 @@ enum Dialect {
         };
     }
 
-    /**
-     * Calls the work, and throws if it ended the transaction early. That is detected with a savepoint, which disappears
-     * with its transaction.
-     */
-    <T, E extends Exception> T callInSavepoint(Connection connection, Fence.Query<T, E> work) throws SQLException, E {
-        execute(connection, "SAVEPOINT fencelock");
-        T result = work.call(connection);
-        try {
-            execute(connection, this == H2 ? H2Fence.REQUIRE_CLAIM : "RELEASE SAVEPOINT fencelock");
-        } catch (SQLException error) {
-            if (reports(error, ended))
-                throw new FenceException("TRANSACTION_ENDED", "the fenced transaction ended early, because your code "
-                    + "committed, rolled back or caught a database error: later statements were not protected", error);
-            throw error;
-        }
-        return result;
+    /** Returns whether the error says that a savepoint or its transaction is gone. */
+    boolean reportsEnd(Throwable error) {
+        return reports(error, ended);
     }
 
     void rollBack(Connection connection) throws SQLException {

@@ -48,6 +48,11 @@ public final class Fence {
         void run() throws SQLException;
     }
 
+    private interface Sending {
+        /** Sends claims that wait at most {@code limit} for each fence row, or without a limit if it is null. */
+        void send(Duration limit) throws SQLException;
+    }
+
     private interface Transaction<T, E extends Exception> {
         T run() throws SQLException, E;
     }
@@ -161,7 +166,7 @@ public final class Fence {
         joining(() -> {
             if (connection.getAutoCommit())
                 throw FenceException.noTransaction(null);
-            sendOn(connection, new PreparingExecutor(connection), claims, Past.MAY_HAVE_READ, patience());
+            sendOn(connection, Past.MAY_HAVE_READ);
         });
     }
 
@@ -213,7 +218,7 @@ public final class Fence {
         joining(() -> {
             if (store != FenceStore.SQLITE)
                 dialect.requireTransaction(executor);
-            send(dialect, executor, claims, Past.MAY_HAVE_READ, patience());
+            await(dialect, claims, patience(), limit -> dialect.send(executor, claims, Past.MAY_HAVE_READ, limit));
             if (store == FenceStore.SQLITE)
                 dialect.requireTransaction(executor);
         });
@@ -234,7 +239,7 @@ public final class Fence {
             Past past = store.isIdle(connection) ? Past.NOTHING : Past.HAS_CLAIMED;
             if (past == Past.HAS_CLAIMED && claims.stream().anyMatch(Claim::isShared))
                 throw FenceException.inTransaction(null);
-            sendOn(connection, sql -> Dialect.execute(connection, sql), claims, past, patience());
+            sendOn(connection, past);
         });
     }
 
@@ -288,24 +293,22 @@ public final class Fence {
 
     private <T, E extends Exception> T transact(Connection connection, Query<T, E> work) throws SQLException, E {
         Dialect store = Dialect.of(connection);
-        if (!store.isIdle(connection))
-            throw FenceException.inTransaction(null);
+        var transaction = new MarkedTransaction(store, connection);
         boolean wasAutoCommit = connection.getAutoCommit();
         connection.setAutoCommit(false);
         Runnable unbind = bindToThread(connection);
         T result;
         try {
-            Executor executor = sql -> Dialect.execute(connection, sql);
-            sendOn(connection, executor, claims, Past.NOTHING, Client.FOREVER);
-            result = store.callInSavepoint(connection, work);
-            // Check the shared locks again, because in MySQL the first claim of a resource does not wait for readers.
-            send(store, executor, sharedClaims(), Past.NOTHING, Client.FOREVER);
+            awaitOn(connection, Client.FOREVER, limit -> transaction.begin(claims, limit));
+            result = work.call(connection);
+            finish(store, transaction);
             note(Commit.UNKNOWN);
             connection.commit();
             note(Commit.COMMITTED);
         } catch (Throwable error) {
             try {
-                store.rollBack(connection);
+                if (transaction.isOwn())
+                    store.rollBack(connection);
                 // This is skipped if the rollback fails, because turning auto-commit on would commit.
                 connection.setAutoCommit(wasAutoCommit);
             } catch (SQLException | RuntimeException later) {
@@ -319,38 +322,57 @@ public final class Fence {
         return result;
     }
 
-    /** Like {@link #send}, but does not wait for a transaction that is itself waiting for this call. */
-    private void sendOn(Connection connection, Executor executor, List<Claim> some, Past past, Duration usualWait)
-        throws SQLException {
+    /** Checks the shared locks again, because in MySQL the first claim of a resource does not wait for readers. */
+    private void finish(Dialect store, MarkedTransaction transaction) throws SQLException {
+        List<Claim> shared = sharedClaims();
+        try {
+            await(store, shared, Client.FOREVER, limit -> transaction.finish(shared, limit));
+        } catch (LockLost | FenceException refusal) {
+            throw refusal; // Only a refusal proves that a COMMIT in the same text has not run.
+        } catch (SQLException | RuntimeException error) {
+            if (transaction.commitsWithCheck())
+                note(Commit.UNKNOWN);
+            throw error;
+        }
+    }
+
+    private void sendOn(Connection connection, Past past) throws SQLException {
         Dialect store = Dialect.of(connection);
-        Optional<Claim> conflict = EnclosingClaims.conflictOf(connection, some);
+        awaitOn(connection, patience(), limit -> store.send(new PreparingExecutor(connection), claims, past, limit));
+    }
+
+    /** Like {@link #await}, but does not wait for a transaction that is itself waiting for this call. */
+    private void awaitOn(Connection connection, Duration usualWait, Sending sending) throws SQLException {
+        Optional<Claim> conflict = EnclosingClaims.conflictOf(connection, claims);
         if (conflict.isEmpty()) {
-            send(store, executor, some, past, usualWait);
+            await(Dialect.of(connection), claims, usualWait, sending);
             return;
         }
         try {
-            store.send(executor, some, past, EnclosingClaims.BRIEF_WAIT);
+            sending.send(EnclosingClaims.BRIEF_WAIT);
         } catch (FenceException error) {
             throw error.reason().equals("BLOCKED") ? EnclosingClaims.refusal(conflict.get()) : error;
         }
     }
 
-    private void send(Dialect store, Executor executor, List<Claim> some, Past past, Duration usualWait)
-        throws SQLException {
-        if (some.isEmpty())
+    /** Sends some of the claims with their limit, or logs a long wait if they have none. */
+    private void await(Dialect store, List<Claim> some, Duration usualWait, Sending sending) throws SQLException {
+        if (some.isEmpty()) {
+            sending.send(null);
             return;
+        }
         Duration limit = wait != null ? wait : usualWait;
         boolean isLimited = Arguments.waitMilliseconds(limit) != Arguments.WAIT_FOREVER;
         var isSent = new CompletableFuture<Boolean>();
         if (!isLimited)
             isSent.completeOnTimeout(false, patience().toMillis(), TimeUnit.MILLISECONDS).thenAccept(isInTime -> {
                 if (!isInTime)
-                    Listeners.warn("the claim of " + String.join(", ", some.stream().map(Claim::resource).toList())
+                    Listeners.warn("the claim of " + new ClaimBatch(some, null).describe()
                         + " has waited for " + patience().toSeconds() + " s, and is still waiting because "
                         + Dialect.BLOCKER + ". " + store.remedy());
             });
         try {
-            store.send(executor, some, past, isLimited ? limit : null);
+            sending.send(isLimited ? limit : null);
         } finally {
             isSent.complete(true);
         }

@@ -4,8 +4,8 @@ import java.sql.Connection;
 import java.sql.SQLException;
 
 /**
- * An executor that sends claims as prepared statements with parameters. All claims then have the same SQL text, so they
- * do not fill the driver's statement cache.
+ * An executor that sends claims as prepared statements with parameters. Claims of the same kind then have the same SQL
+ * text, so they do not fill the driver's statement cache.
  */
 record PreparingExecutor(Connection connection) implements Fence.Executor {
     @Override
@@ -13,10 +13,10 @@ record PreparingExecutor(Connection connection) implements Fence.Executor {
         Dialect.execute(connection, sql);
     }
 
-    void execute(String sql, Object resource, long token) throws SQLException {
+    void execute(String sql, Object... values) throws SQLException {
         try (var statement = connection.prepareStatement(sql)) {
-            statement.setObject(1, resource);
-            statement.setLong(2, token);
+            for (int i = 0; i < values.length; i++)
+                statement.setObject(i + 1, values[i]);
             statement.execute();
         }
     }
