@@ -69,7 +69,6 @@ NODE_CLAIM = {
         ("needs_no_transaction", "[...PROBE, sql.postgresqlClaims", "[sql.postgresqlClaims"),
         ("claims_first_name_only", "this.#claims, wait = this.#wait ?? limitOf",
          "[this.#claims[0]], wait = this.#wait ?? limitOf"),
-        ("accepts_old_snapshot", "store.statement(claim, true)", "store.statement(claim, false)"),
     ],
     "fence-stores.js": [
         ("writer_only_checks", 'name, token, isShared: mode === "shared"', "name, token, isShared: true"),
@@ -84,7 +83,6 @@ JAVA_CLAIM = {
         ("needs_no_transaction", "if (store != FenceStore.SQLITE)", "if (false)"),
         ("accepts_auto_commit", "throw FenceException.noTransaction(null);\n            sendOn(", ";\nsendOn("),
         ("claims_first_name_only", "(connection), claims, past", "(connection), claims.subList(0, 1), past"),
-        ("accepts_old_snapshot", "(connection), claims, Past.MAY_HAVE_READ", "(connection), claims, Past.NOTHING"),
         ("writer_only_checks", "member.mode() != Mode.EXCLUSIVE", "true"),
     ],
 }

@@ -45,20 +45,16 @@ foreach language, player : players + {
         env: python_environment + node_environment,
         depends: [player[1], fencelock_tool, fencelockd],
         suite: 'fence', timeout: 300)
+    test('round_trips_' + language, python,
+        args: [files('play.py'), 'trips', language, player[0]],
+        env: python_environment + node_environment,
+        depends: [player[1], fencelock_tool, fencelockd],
+        suite: 'fence', timeout: 300)
     test('released_kits_' + language, python,
         args: [files('play.py'), 'plain', language, player[0]],
         env: python_environment + node_environment + {'RELEASED_KITS': '1'},
         depends: [player[1], fencelock_tool, fencelockd],
         suite: ['fence', 'long'], timeout: 300)
-endforeach
-
-# The round trips that a fence adds with each driver.
-foreach language : ['python']
-    test('round_trips_' + language, python,
-        args: [files('play.py'), 'trips', language, players[language][0]],
-        env: python_environment,
-        depends: [players[language][1], fencelock_tool, fencelockd],
-        suite: 'fence', timeout: 300)
 endforeach
 
 # The other servers that speak MySQL's protocol.

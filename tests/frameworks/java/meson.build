@@ -4,6 +4,7 @@ java_frameworks = {
     'java_jta': [files('with_jta.py')],
     'java_scheduled': [files('scheduling.py'), 'Scheduled'],
     'java_shedlock': [files('scheduling.py'), 'ShedLock'],
+    'round_trips_java_boot4': [files('transactions.py'), 'boot4', 'trips'],
     'claim_java_mysql': [files('transactions.py'), 'boot3', 'claim'],
 }
 foreach boot : ['boot3', 'boot4']

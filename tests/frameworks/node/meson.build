@@ -4,12 +4,13 @@ node_player = ['node', node_transactions / 'node/player.js']
 node_cases = {
     'fenced_node': [node_transactions / 'play.py', 'fenced', 'node', node_player],
     'claim_node': [node_transactions / 'play.py', 'claim', 'node', node_player],
+    'round_trips_node_frameworks': [node_transactions / 'play.py', 'trips', 'node', node_player],
     'connections_node': [node_transactions / 'node/connections.py', node_player],
 }
 foreach name, arguments : node_cases
     test(name, python,
         args: [files('runtime.py'), python.full_path(), arguments],
-        env: node_environment + {'PYTHONPATH': node_transactions},
+        env: node_environment + {'PYTHONPATH': node_transactions, 'NODE_FRAMEWORKS': '1'},
         depends: [node_installed, frameworks_programs],
         suite: ['frameworks', 'long'], timeout: 900)
 endforeach

@@ -69,11 +69,11 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
      * Calls fencelock_claim_all(), which fence/mysql.sql describes. Returns false, and has done nothing, if the kit is too
      * old for that, or the application has no grant on the procedure.
      */
-    boolean sendToMysql(PreparingExecutor executor, String step) throws SQLException {
+    boolean sendToMysql(PreparingExecutor executor, Past past, String step) throws SQLException {
         var list = new StringBuilder();
         for (Claim claim : claims) {
             Dialect.requireMysqlLength(claim);
-            list.append(claim.isShared() ? "s " : "x ").append(claim.token()).append(' ')
+            list.append(past == Past.HAS_CLAIMED ? "c " : claim.isShared() ? "s " : "x ").append(claim.token()).append(' ')
                 .append(HexFormat.of().formatHex(claim.resource().getBytes(UTF_8))).append(',');
         }
         String wait = limit != null ? String.valueOf(Dialect.milliseconds(limit)) : "NULL";

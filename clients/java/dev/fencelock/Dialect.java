@@ -174,8 +174,8 @@ enum Dialect {
         throws SQLException {
         // An older kit answers this call with an error. The application's own executor must not see that, because JPA
         // would mark its transaction for rollback.
-        return executor instanceof PreparingExecutor preparing && past != Past.HAS_CLAIMED
-            && new ClaimBatch(claims, limit).sendToMysql(preparing, "join");
+        return executor instanceof PreparingExecutor preparing
+            && new ClaimBatch(claims, limit).sendToMysql(preparing, past, "join");
     }
 
     /** Like {@link #send}, with a statement for each claim. It is not for PostgreSQL. */

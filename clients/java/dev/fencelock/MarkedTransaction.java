@@ -66,7 +66,7 @@ final class MarkedTransaction {
                 finishInPostgresql(shared, limit);
             else if (!isMarkedByKit)
                 executor.execute(store == Dialect.H2 ? H2Fence.REQUIRE_CLAIM : RELEASE_MARK);
-            else if (!new ClaimBatch(shared, limit).sendToMysql(executor, "last"))
+            else if (!new ClaimBatch(shared, limit).sendToMysql(executor, Past.NOTHING, "last"))
                 throw store.noKit(null); // The kit is being loaded again, or the work has changed the database.
         } catch (SQLException error) {
             if (isMarkedByKit ? store.reports(error, MYSQL_ENDED) : store.reportsEnd(error))
@@ -86,7 +86,7 @@ final class MarkedTransaction {
 
     private boolean beginByKit(List<Claim> claims, Duration limit) throws SQLException {
         try {
-            isMarkedByKit = new ClaimBatch(claims, limit).sendToMysql(executor, "first");
+            isMarkedByKit = new ClaimBatch(claims, limit).sendToMysql(executor, Past.NOTHING, "first");
             isOwn |= isMarkedByKit;
             return isMarkedByKit;
         } catch (SQLException | LockLost | FenceException error) {

@@ -24,6 +24,7 @@ import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** The player for Java: see ../play.py. tests/frameworks/java builds and runs it. */
@@ -207,16 +208,19 @@ public class Player {
         switch (store == null && driver.equals("source") ? "connection" : driver) { // H2 has no FenceStore
             case "spring" -> SpringFence.fence(fence);
             case "prepared" -> fence.claim(Player::executePrepared, store);
+            case "autocommit", "manual" -> fence.claim(own);
             case "connection" -> fence.claim(DataSourceUtils.getConnection(dataSource));
             default -> fence.claim(new JdbcTemplate(dataSource)::execute, store);
         }
     }
 
     static void transact() throws IOException {
-        IOException failure = new TransactionTemplate(new DataSourceTransactionManager(dataSource)).execute(status -> {
+        boolean usesOwn = driver.equals("autocommit") || driver.equals("manual");
+        var source = usesOwn ? new SingleConnectionDataSource(own, true) : dataSource;
+        IOException failure = new TransactionTemplate(new DataSourceTransactionManager(source)).execute(status -> {
             try {
                 System.out.println("working");
-                serve(DataSourceUtils.getConnection(dataSource));
+                serve(DataSourceUtils.getConnection(source));
                 return null;
             } catch (IOException error) {
                 status.setRollbackOnly();

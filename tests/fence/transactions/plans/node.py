@@ -1,3 +1,5 @@
+import os
+
 import page
 
 from . import ALL, LITE, MY, PG
@@ -24,3 +26,12 @@ WITH_TRANSACTION = claiming({
     "prisma7": ALL, "prisma8": PG, "sequelize": PG + MY, "typeorm": ALL})
 CLAIMING = WITH_TRANSACTION + claiming(
     {"connection": MY, "knex": ALL, "postgres4": PG, "prisma7": ALL, "sequelize": PG + MY}, "/function")
+ROUND_TRIPS = {
+    ("pg/connection", "postgresql"): (0, 1), ("pg-pool/connection", "postgresql"): (0, 1),
+    ("mysql2/connection", "mysql"): (2, 1), ("mysql2-pool/connection", "mysql"): (2, 1),
+}
+if os.environ.get("NODE_FRAMEWORKS"):  # under tests/frameworks/node/runtime.py
+    ROUND_TRIPS = {(driver, store): (None, 2 if store == "postgresql" else 1)
+                   for driver, (store,), _ in WITH_TRANSACTION if store != "sqlite" and "/connection" not in driver}
+    del ROUND_TRIPS["mysql2/prisma7", "mysql"]  # its driver uses a pipeline, which the proxy cannot count reliably
+    ROUND_TRIPS |= {("pg/knex/function", "postgresql"): (None, 3), ("mysql2/knex/function", "mysql"): (None, 3)}

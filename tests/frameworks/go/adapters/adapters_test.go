@@ -4,12 +4,14 @@ package adapters
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"testing"
 
 	fencelock "github.com/fencelock/fencelock/clients/go"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/jmoiron/sqlx"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
@@ -78,6 +80,45 @@ func TestFencedPgxRefusesAnOpenTransactionAndWrongArguments(t *testing.T) {
 	expect(t, "INVALID_ARGUMENT", fencelock.FencedPgx(ctx, (*pgxpool.Pool)(nil), lock, noWork))
 	expect(t, "INVALID_ARGUMENT", fencelock.FencedPgx(ctx, pool, lock, nil))
 	expect(t, "INVALID_ARGUMENT", fencelock.FencedPgx(ctx, pool, lock, noWork, fencelock.Isolation(sql.LevelLinearizable)))
+}
+
+// tenantPool is a wrapper whose Begin does more than BEGIN.
+type tenantPool struct{ *pgxpool.Pool }
+
+func (p tenantPool) Begin(ctx context.Context) (pgx.Tx, error) {
+	return p.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN; SET LOCAL app.tenant = 'alice'"})
+}
+
+func TestFencedPgxUsesTheBeginOfAWrapper(t *testing.T) {
+	var settings string
+	expect(t, "", fencelock.FencedPgx(ctx, tenantPool{pool}, grant{t, 2}, func(ctx context.Context, tx pgx.Tx) error {
+		return tx.QueryRow(ctx, "SELECT current_setting('app.tenant') || ' ' || current_setting('transaction_isolation')").
+			Scan(&settings)
+	}, fencelock.Isolation(sql.LevelSerializable)))
+	if settings != "alice serializable" {
+		t.Error(settings)
+	}
+	expect(t, "LOST", fencelock.FencedPgx(ctx, tenantPool{pool}, grant{t, 1}, noWork))
+}
+
+// hiddenConnector hides the driver, as a tracing wrapper does.
+type hiddenConnector struct{ driver.Connector }
+
+func TestAnUnknownDriverGetsOneStatementAtATime(t *testing.T) {
+	db := sql.OpenDB(hiddenConnector{stdlib.GetConnector(*must(pgx.ParseConfig("")))})
+	defer db.Close()
+	run := func(token uint64, statement string) error {
+		return fencelock.Fenced(ctx, db, grant{t, token}, func(ctx context.Context, tx *sql.Tx) error {
+			if _, err := tx.ExecContext(ctx, statement); err != nil {
+				return err
+			}
+			return fencelock.ClaimIn(ctx, tx, grant{t, token})
+		})
+	}
+	expect(t, "", run(2, "SELECT 1"))
+	expect(t, "LOST", run(1, "SELECT 1"))
+	expect(t, "NO_TRANSACTION", run(2, "COMMIT"))
+	expect(t, "TRANSACTION_ENDED", run(2, "COMMIT; BEGIN"))
 }
 
 // cacheGrowth counts the statements that GORM and the server keep for 20 more tokens.
