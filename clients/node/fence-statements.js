@@ -18,28 +18,39 @@ const RESTORE_LIMIT = "set_config('lock_timeout', current_setting('fencelock.loc
  * @param {Claim[]} claims @param {number} wait @returns {string}
  */
 function postgresqlClaims(claims, wait) {
-  return selectAll(claims, wait, ({ resource, token }) => `convert_from(decode('${hex(resource)}', 'hex'), 'UTF8'), ${token}`);
+  return selectAll(claims, wait, (value) => `'${value}'`);
 }
 
 /** @param {Claim[]} claims @param {number} wait @returns {string | BoundStatement} */
 function boundPostgresqlClaims(claims, wait) {
   if (claims.length > BOUND_CLAIMS_MAX) return postgresqlClaims(claims, wait);
-  return {
-    sql: selectAll(claims, wait, () => "convert_from(decode(?, 'hex'), 'UTF8'), CAST(? AS bigint)"),
-    values: claims.flatMap(({ resource, token }) => [hex(resource), String(token)]),
-  };
+  /** @type {string[]} */
+  const values = [];
+  const sql = selectAll(claims, wait, (value) => {
+    values.push(value);
+    return "?";
+  });
+  return { sql, values };
 }
 
-/** @param {Claim[]} claims @param {number} wait @param {(claim: Claim) => string} argumentsOf */
-function selectAll(claims, wait, argumentsOf) {
-  const calls = claims.map((claim) => `fencelock.${claim.isShared ? "check_shared" : "claim"}(${argumentsOf(claim)})`);
+/**
+ * @param {Claim[]} claims @param {number} wait
+ * @param {(value: string) => string} put Returns a literal or a placeholder. It is called in the order of the text.
+ */
+function selectAll(claims, wait, put) {
+  const calls = [];
   if (wait !== Infinity) {
-    if (claims.some((claim) => nameOf(claim) !== nameOf(claims[0]))) calls.unshift(NAME_THE_BLOCKED);
     // A shorter limit of the application stays.
-    calls.unshift("CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
-      + `NOT BETWEEN '1ms' AND '${wait}ms' THEN set_config('lock_timeout', '${wait}', true) END`);
-    calls.push(RESTORE_LIMIT);
+    calls.push("CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
+      + `NOT BETWEEN '1ms' AND CAST(CAST(${put(`${wait}ms`)} AS text) AS interval) `
+      + `THEN set_config('lock_timeout', ${put(`${wait}ms`)}, true) END`);
+    if (claims.some((claim) => nameOf(claim) !== nameOf(claims[0]))) calls.push(NAME_THE_BLOCKED);
   }
+  for (const { resource, token, isShared } of claims) {
+    calls.push(`fencelock.${isShared ? "check_shared" : "claim"}(convert_from(decode(${put(hex(resource))}, 'hex'), 'UTF8'), `
+      + `CAST(${put(String(token))} AS bigint))`);
+  }
+  if (wait !== Infinity) calls.push(RESTORE_LIMIT);
   return `SELECT ARRAY[${calls.map((call) => `${call} IS NULL`).join(", ")}]`;
 }
 
@@ -50,9 +61,10 @@ function selectAll(claims, wait, argumentsOf) {
 function mysqlClaims(claims, wait, step, bindsValues = false) {
   const list = claims.map(({ resource, token, isShared }) => `${isShared ? "s" : "x"} ${token} ${mysqlHex(resource)},`).join("");
   // The statement begins with an SQL comment, because Sequelize returns no result for a text that begins with CALL.
-  const sql = `/* fence */ CALL fencelock_claim_all(${bindsValues ? "?" : `'${list}'`}, ${wait === Infinity ? "NULL" : wait}, `
-    + `'${step}')`;
-  return bindsValues ? { sql, values: [list] } : sql;
+  const call = (/** @type {string} */ leading) => `/* fence */ CALL fencelock_claim_all(${leading}, '${step}')`;
+  if (!bindsValues) return call(`'${list}', ${wait === Infinity ? "NULL" : wait}`);
+  if (wait === Infinity) return { sql: call("?, NULL"), values: [list] };
+  return { sql: call("?, CAST(? AS SIGNED)"), values: [list, String(wait)] };
 }
 
 /**

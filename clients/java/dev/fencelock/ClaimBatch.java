@@ -13,7 +13,6 @@ import java.util.List;
 import java.util.Optional;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import java.util.stream.Stream;
 
 /**
  * Sends all claims of a transaction in one statement, so that their number does not affect the round trips.
@@ -38,10 +37,13 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
     void sendToPostgresql(Fence.Executor executor, Past past, String script) throws SQLException {
         boolean binds = executor instanceof PreparingExecutor && claims.size() <= BOUND_CLAIMS_MAX;
         var calls = new ArrayList<String>();
+        var values = new ArrayList<Object>();
         if (limit != null) {
+            String ms = Dialect.milliseconds(limit) + "ms";
             calls.add(("CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
-                + "NOT BETWEEN '1ms' AND '%1$sms' THEN set_config('lock_timeout', '%1$s', true) END")
-                .formatted(Dialect.milliseconds(limit)));
+                + "NOT BETWEEN '1ms' AND CAST(%1$s AS interval) THEN set_config('lock_timeout', %1$s, true) END")
+                .formatted(binds ? "?" : "'" + ms + "'"));
+            values.addAll(List.of(ms, ms));
             if (names().size() > 1) // Make the kit name the resource in the error for a lock timeout.
                 calls.add("set_config('fencelock.several', 'on', true)");
         }
@@ -49,14 +51,14 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
             String function = past == Past.HAS_CLAIMED ? "check" : claim.isShared() ? "check_shared" : "claim";
             String arguments = binds ? "?, ?" : Dialect.POSTGRESQL.literal(claim.resource()) + ", " + claim.token();
             calls.add("fencelock." + function + "(" + arguments + ")");
+            values.addAll(List.of(claim.resource(), claim.token()));
         }
         if (limit != null)
             calls.add("set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)");
         String sql = script.formatted("SELECT ARRAY[" + String.join(" IS NULL, ", calls) + " IS NULL]");
         try {
             if (binds)
-                ((PreparingExecutor) executor).execute(sql,
-                    claims.stream().<Object>flatMap(claim -> Stream.of(claim.resource(), claim.token())).toArray());
+                ((PreparingExecutor) executor).execute(sql, values.toArray());
             else
                 executor.execute(sql);
         } catch (SQLException | RuntimeException error) {
@@ -76,9 +78,9 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
             list.append(past == Past.HAS_CLAIMED ? "c " : claim.isShared() ? "s " : "x ").append(claim.token()).append(' ')
                 .append(HexFormat.of().formatHex(claim.resource().getBytes(UTF_8))).append(',');
         }
-        String wait = limit != null ? String.valueOf(Dialect.milliseconds(limit)) : "NULL";
+        Long wait = limit != null ? Long.valueOf(Dialect.milliseconds(limit)) : null;
         try {
-            executor.execute("CALL fencelock_claim_all(?, " + wait + ", '" + step + "')", list.toString());
+            executor.execute("CALL fencelock_claim_all(?, ?, '" + step + "')", list.toString(), wait);
             return true;
         } catch (SQLException error) {
             if (Dialect.MYSQL.reports(error, MYSQL_CANNOT_CALL))
