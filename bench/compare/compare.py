@@ -10,7 +10,7 @@ import time
 from rig import BUILD, stolen_seconds
 from scenarios.command import prepare_process
 
-from . import jobs, lost_zone, packages, servers, speed, versions, zones
+from . import jobs, lost_zone, main_job, packages, servers, speed, versions, zones
 from .languages import LANGUAGES
 from .options import NO_MICROMAMBA, WITH_PACKAGES, read_options
 from .report import milliseconds, progress, table
@@ -145,13 +145,19 @@ def test_packages(options):
     return packages.measure(options) if shutil.which("micromamba") else [f"The packages are not measured: {NO_MICROMAMBA}"]
 
 
+def test_main_job(options):
+    if not shutil.which("micromamba"):
+        return [f"The main job is not measured: {NO_MICROMAMBA}"]
+    return main_job.measure(options)
+
+
 def test_lost_zone(options):
     return lost_zone.measure(options) if shutil.which("micromamba") else [f"A lost zone is not measured: {NO_MICROMAMBA}"]
 
 
 def paragraphs(parts):
     tests = {"faults": test_faults, "speed": test_speed, "zones": test_zones, "lost_zone": test_lost_zone,
-             "packages": test_packages, "jobs": jobs.measure}
+             "main_job": test_main_job, "packages": test_packages, "jobs": jobs.measure}
     uses_client = not WITH_PACKAGES.issuperset(parts)
     if uses_client and not os.path.exists(CLIENT):
         sys.exit(f"{CLIENT} is missing: run `make compare`")
@@ -169,7 +175,7 @@ def paragraphs(parts):
 
 
 def main():
-    parts = read_options(__doc__, {"faults": IN_FAULTS, "speed": UNFENCED, "zones": zones.RECIPES,
+    parts = read_options(__doc__, {"faults": IN_FAULTS, "speed": UNFENCED, "zones": zones.RECIPES, "main_job": list(LANGUAGES),
                                    "lost_zone": list(lost_zone.SERVICES), "packages": list(LANGUAGES), "jobs": jobs.LOCKS})
     prepare_process()
     written = []

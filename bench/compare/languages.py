@@ -2,6 +2,7 @@
 import shutil
 import tempfile
 from abc import ABC, abstractmethod
+from functools import cached_property, partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -31,7 +32,9 @@ class Peer(NamedTuple):
 
 class Language(ABC):
     """Its styles are the ways to use our package, such as threads and asyncio."""
+    title: str
     warm_up_s = 0.6  # opens connections and sessions
+    placeholders = {"postgresql": "${}", "mariadb": "?"}  # of its drivers; {} is the parameter's number
 
     def __init__(self, scratch: str) -> None:
         self.scratch = scratch
@@ -51,24 +54,40 @@ class Language(ABC):
     def versions(self) -> dict[str, str]:
         """Of the runtime and the peers."""
 
+    @abstractmethod
+    def main_job(self, package: Path) -> Command:
+        """The program that main_job.py describes."""
+
+    @abstractmethod
+    def main_job_versions(self) -> dict[str, str]:
+        """Of the runtime, the drivers and etcd's client."""
+
 
 def pinned(file: Path, patterns: dict[str, str]) -> dict[str, str]:
     return {name: versions.found(file.read_text(), pattern) for name, pattern in patterns.items()}
 
 
 class Java(Language):
+    title = "Java"
     warm_up_s = 15
+    placeholders = {"postgresql": "?", "mariadb": "?"}
     PEER_WARM_UP_S = 35  # on two cores, Redisson doubles its rate between the 10th and the 25th second
     POM = CLIENTS / "java/pom.xml"
+    MAIN_JOB_POM = CLIENTS / "java/main-job.xml"  # apart, so that jetcd and Redisson each keep their Netty
 
     def __init__(self, scratch: str) -> None:
         super().__init__(scratch)
         self.jdk = conda("openjdk=25")
-        jars = (installed("compare-java", [self.POM], self.install) / "jars").read_text()
-        self.with_peers = self.compiled(jars, "RedissonLoad", "CuratorLoad", "CuratorOutage")
 
-    def install(self, directory: Path) -> None:
-        shutil.copy(self.POM, directory)
+    @cached_property
+    def with_peers(self) -> Command:
+        return self.compiled(self.jars(self.POM), "RedissonLoad", "CuratorLoad", "CuratorOutage")
+
+    def jars(self, pom: Path) -> str:
+        return str((installed("compare-java", [pom], partial(self.install, pom)) / "jars").read_text())
+
+    def install(self, pom: Path, directory: Path) -> None:
+        shutil.copy(pom, directory / "pom.xml")
         maven.build(*maven.MAVEN, f"{maven.DEPENDENCY_PLUGIN}:build-classpath", "-Dmdep.outputFile=jars", cwd=directory)
 
     def compiled(self, jars: str, *names: str) -> Command:
@@ -91,8 +110,18 @@ class Java(Language):
         return {"Java": versions.printed_by(self.jdk / "java", "--version"), "JNA": versions.of_debian("libjna-java"),
                 **pinned(self.POM, {"Redisson": r"redisson\D*", "Curator": r"curator\D*"})}
 
+    def main_job(self, package: Path) -> Command:
+        jars = f"{package}/fencelock.jar:/usr/share/java/jna.jar:{self.jars(self.MAIN_JOB_POM)}"
+        return [*self.compiled(jars, "MainJob"), "MainJob"]
+
+    def main_job_versions(self) -> dict[str, str]:
+        patterns = {"pgJDBC": r"postgresql\D*", "MariaDB Connector/J": r"mariadb\D*", "jetcd": r"jetcd\D*"}
+        return {"Java": versions.printed_by(self.jdk / "java", "--version"), **pinned(self.MAIN_JOB_POM, patterns)}
+
 
 class Python(Language):
+    title = "Python"
+    placeholders = {"postgresql": "%s", "mariadb": "%s"}
     PINS = CLIENTS / "python/requirements.txt"
     STYLES = {"asyncio": "asyncio", "Python with threads": "threads"}
 
@@ -109,9 +138,13 @@ class Python(Language):
     def command(self, modules: Path, style: str, *more: str) -> Command:
         return ["env", f"PYTHONPATH={modules}", self.python, PYTHON_LOCKS, self.STYLES[style], *more]
 
-    def ours(self, package: Path) -> dict[str, Command]:
+    def unpacked(self, package: Path) -> Path:
         (wheel,), modules = package.glob("*.whl"), self.new_directory()
         shutil.unpack_archive(wheel, modules, "zip")
+        return modules
+
+    def ours(self, package: Path) -> dict[str, Command]:
+        modules = self.unpacked(package)
         return {style: self.command(modules, style) for style in self.STYLES}
 
     def peers(self, style: str) -> list[Peer]:
@@ -123,15 +156,24 @@ class Python(Language):
         return {"Python": versions.printed_by(self.python, "--version"),
                 **pinned(self.PINS, {"redis-py": r"\bredis==", "hiredis": "hiredis==", "kazoo": "kazoo=="})}
 
+    def main_job(self, package: Path) -> Command:
+        return ["env", f"PYTHONPATH={self.unpacked(package)}:{self.modules}", self.python,
+                CLIENTS / "python/python_main_job.py"]
+
+    def main_job_versions(self) -> dict[str, str]:
+        return {"Python": versions.printed_by(self.python, "--version"),
+                **pinned(self.PINS, {name: rf"{name}\S*==" for name in ("psycopg", "PyMySQL", "grpcio")})}
+
 
 class Go(Language):
+    title = "Go"
     MODULE = CLIENTS / "go"
     TAGS = {"Go with the C library": "", "pure Go": "fencelock_pure"}
 
-    def __init__(self, scratch: str) -> None:
-        super().__init__(scratch)
+    @cached_property
+    def programs(self) -> Path:
         sources = [self.MODULE / "go.mod", *sorted(self.MODULE.rglob("*.go"))]
-        self.programs = installed(f"compare-{building.GO.replace('=', '-')}", sources, self.install)
+        return Path(installed(f"compare-{building.GO.replace('=', '-')}", sources, self.install))
 
     def install(self, directory: Path) -> None:
         building.go(self.MODULE, "build", "-ldflags=-s", "-o", directory, "./etcd", "./etcd-outage", "./redsync")
@@ -158,8 +200,18 @@ class Go(Language):
         patterns = {"redsync": r"/redsync/v\d+ v", "go-redis": r"/go-redis/v\d+ v", "etcd's client": "/client/v3 v"}
         return {"Go": versions.found(building.go(self.MODULE, "version")), **pinned(self.MODULE / "go.mod", patterns)}
 
+    def main_job(self, package: Path) -> Command:
+        module = self.module_with(package)
+        building.go(module, "build", f"-tags={self.TAGS['pure Go']}", "-ldflags=-s", "-o", "program", "./main-job")
+        return [module / "program"]
+
+    def main_job_versions(self) -> dict[str, str]:
+        patterns = {"pgx": r"/pgx/v\d+ v", "go-sql-driver": "/mysql v", "etcd's client": "/client/v3 v"}
+        return {"Go": versions.found(building.go(self.MODULE, "version")), **pinned(self.MODULE / "go.mod", patterns)}
+
 
 class Node(Language):
+    title = "Node.js"
     warm_up_s = 2.4
     PINS = CLIENTS / "node/package.json", CLIENTS / "node/package-lock.json"
 
@@ -180,10 +232,13 @@ class Node(Language):
     def command(self, *arguments: str | Path) -> Command:
         return [self.node, CLIENTS / "node/locks.js", *arguments]
 
-    def ours(self, package: Path) -> dict[str, Command]:
+    def application_with(self, package: Path) -> Path:
         (archive,), application = package.glob("*.tgz"), self.new_directory()
         self.npm(application, "install", "--prefix=.", archive)
-        return {"Node.js": self.command(application)}
+        return application
+
+    def ours(self, package: Path) -> dict[str, Command]:
+        return {"Node.js": self.command(self.application_with(package))}
 
     def peers(self, style: str) -> list[Peer]:
         return [Peer("redis-semaphore", "redis", self.command(self.application, "redis-semaphore"))]
@@ -191,6 +246,13 @@ class Node(Language):
     def versions(self) -> dict[str, str]:
         return {"Node.js": versions.printed_by(self.node, "--version"),
                 **pinned(self.PINS[0], {name: f'"{name}": "' for name in ("redis-semaphore", "ioredis")})}
+
+    def main_job(self, package: Path) -> Command:
+        return [self.node, CLIENTS / "node/main-job.js", self.application_with(package), self.application]
+
+    def main_job_versions(self) -> dict[str, str]:
+        return {"Node.js": versions.printed_by(self.node, "--version"),
+                **pinned(self.PINS[0], {name: f'"{name}": "' for name in ("pg", "mysql2", "etcd3")})}
 
 
 LANGUAGES: dict[str, type[Language]] = {"java": Java, "python": Python, "go": Go, "node": Node}

@@ -37,6 +37,15 @@ class Result(NamedTuple):
     cpu_s: float  # of the client, for each lock
 
 
+def process_cpu_seconds(pid: int) -> float | None:
+    """None if the process has ended. Exact: /proc counts in steps of 10 ms."""
+    clock = ctypes.c_int()
+    with suppress(OSError):
+        if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) == 0:
+            return time.clock_gettime(clock.value)
+    return None
+
+
 class Client:
     def __init__(self, title: str, process: rig.Server) -> None:
         self.title, self.process = title, process
@@ -51,11 +60,9 @@ class Client:
         return total_ns / 1e9
 
     def cpu_seconds(self) -> float:
-        """Exact: /proc counts in steps of 10 ms."""
-        clock = ctypes.c_int()
-        if ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)) != 0:
+        if (used := process_cpu_seconds(self.process.pid)) is None:
             raise self.failure("has ended")
-        return time.clock_gettime(clock.value) - self.compiler_seconds()
+        return used - self.compiler_seconds()
 
     def failure(self, what: str) -> SystemExit:
         return SystemExit(f"{self.title}: the client {what}\n{self.process.log()[-3000:]}")
@@ -71,14 +78,18 @@ class Client:
             raise self.failure("has ended")
         return str(answer)
 
-    def run(self, workload: Workload, seconds: float) -> Result:
-        names = [f"lock-{self.process.pid}-{worker % workload.names}" for worker in range(workload.workers)]
-        cpu_before = self.cpu_seconds()
+    def figures(self, seconds: float, names: list[str]) -> tuple[float, float, float, float, float]:
         answer = self.ask(seconds, names)
         try:
             locks, hand_overs, elapsed, median, longest_wait = map(float, answer.split())
         except ValueError:
             raise self.failure(f"printed {answer!r} in place of figures") from None
+        return locks, hand_overs, elapsed, median, longest_wait
+
+    def run(self, workload: Workload, seconds: float) -> Result:
+        names = [f"lock-{self.process.pid}-{worker % workload.names}" for worker in range(workload.workers)]
+        cpu_before = self.cpu_seconds()
+        locks, hand_overs, elapsed, median, longest_wait = self.figures(seconds, names)
         cpu_s = (self.cpu_seconds() - cpu_before) / locks
         if workload == CONTENDED:
             # Each worker's last lock ends after the time. Clients that poll mostly sleep then, which must not count.
@@ -87,8 +98,13 @@ class Client:
 
 
 @contextmanager
-def started(title: str, command: Sequence[object]) -> Iterator[Client]:
+def spawned(title: str, command: Sequence[object]) -> Iterator[Client]:
     with rig.Server(*ENDS_WITH_US, *command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
-        client = Client(title, process)
+        yield Client(title, process)
+
+
+@contextmanager
+def started(title: str, command: Sequence[object]) -> Iterator[Client]:
+    with spawned(title, command) as client:
         client.run(ALONE, 0)  # connects
         yield client

@@ -74,6 +74,10 @@ test('bench_compare', python, args: files('comparison.py'), env: rig_environment
     depends: [fencelock_tool, fencelockd, packages],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800)
 
+test('bench_main_job', python, args: files('main_job.py'),
+    env: rig_environment, depends: [fencelock_tool, fencelockd, bench_programs, packages],
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800)
+
 test('bench_package_load', python, args: files('package_figures.py'),
     env: {'PYTHONPATH': meson.project_source_root() / 'bench'},
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 120)

@@ -1,0 +1,96 @@
+"""The main job: a lock, a fenced transaction and the release, in three zones. bench/README.md has the method.
+
+One program for each language plays all ways, by the protocol of bench/scenarios/package_load.py. Its arguments are the
+addresses of Fencelock and etcd. A worker's name is `DATABASE:PORT:WAY:NAME,NAME...`. The worker locks all these names,
+and raises the balance of the first. It keeps one connection for each port and first name."""
+# mypy: allow-untyped-calls
+import tempfile
+import time
+from argparse import Namespace
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
+from functools import partial
+from itertools import cycle, product
+from pathlib import Path
+
+import rig
+from rig.conditions import ZONES
+from scenarios.library import medians
+from scenarios.package_load import Client, spawned
+
+from . import servers, zones
+from .databases import DATABASES, Database, statements
+from .languages import LANGUAGES, Language
+from .main_job_tables import CALLERS, NAMES, WAYS, Case, Figures, Results, tables
+from .report import progress
+
+WARM_UP_TURN_S = 0.1
+COUNTED_JOBS = 3  # a driver prepares its statements in one of them, at most
+
+
+def play(client: Client, database: Database, port: int, case: Case, seconds: float) -> tuple[float, float, float]:
+    """Jobs per second, the median time of a job, and the database's CPU time for each job."""
+    workers = [f"{case.database}:{port}:{case.way}:" + ",".join(f"{caller}/{i}" for i in range(case.names))
+               for caller in range(case.callers)]
+    cpu_before = database.cpu_seconds_by_process()
+    jobs, _, elapsed, median, _ = client.figures(seconds, workers)
+    cpu_s = sum(used - cpu_before.get(pid, 0) for pid, used in database.cpu_seconds_by_process().items())
+    database.jobs += int(jobs)
+    return jobs / elapsed, median, cpu_s / jobs
+
+
+def round_trips(client: Client, database: Database, case: Case) -> int:
+    counts = []
+    for _ in range(COUNTED_JOBS):
+        database.counter.round_trips = 0
+        play(client, database, database.counter.port, case, 0)
+        counts.append(database.counter.round_trips)
+    return min(counts)
+
+
+def measure_client(client: Client, databases: Mapping[str, Database], warm_up_s: float, options: Namespace) -> Results:
+    def turn(case: Case, seconds: float) -> tuple[float, float, float]:
+        return play(client, databases[case.database], databases[case.database].distant_port, case, seconds)
+
+    cases = [Case(*each) for each in product(databases, options.names or NAMES, options.callers or CALLERS, WAYS)]
+    for case in cases:  # connects, and creates the fence's rows
+        turn(case, 0)
+    end, warm_ups = time.monotonic() + warm_up_s, cycle(cases)
+    while time.monotonic() < end:
+        turn(next(warm_ups)._replace(callers=max(CALLERS)), WARM_UP_TURN_S)
+    timed = medians(options.rounds, [partial(turn, case, options.seconds) for case in cases])
+    return {case: Figures(jobs_per_s, median_s, cpu_s,
+                          round_trips(client, databases[case.database], case) if case.callers == 1 else None)
+            for case, (jobs_per_s, median_s, cpu_s) in zip(cases, timed)}
+
+
+def prepare(name: str, scratch: str) -> tuple[Language, list[str | Path]]:
+    package = Path(rig.BUILD, f"clients/{name}/package")
+    if not package.exists():
+        raise SystemExit(f"{package} is missing: run `make compare`")
+    progress(f"installing the clients for {name}")
+    language = LANGUAGES[name](scratch)
+    variables = statements(language.placeholders)
+    return language, ["env", *(f"{key}={text}" for key, text in variables.items()), *language.main_job(package)]
+
+
+def measure(options: Namespace) -> Iterator[str]:
+    """The tables, and the sentences below them."""
+    results: dict[str, Results] = {}
+    with ExitStack() as stack:
+        scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="fl-compare-"))
+        programs = dict(prepare(name, scratch) for name in options.main_job or LANGUAGES)
+        databases = {name: DATABASES[name](stack) for name in dict.fromkeys(options.databases or DATABASES)}
+        services = [stack.enter_context(kind(zones.SERVERS, ZONES)) for kind in (servers.Fencelock, servers.Etcd)]
+        for language, command in programs.items():
+            progress(f"the main job in {language.title}")
+            with spawned(language.title, [*command, *(service.follower() for service in services)]) as client:
+                warm_up_s = 0 if options.brief else 2 * language.warm_up_s  # it has several libraries to warm up
+                results[language.title] = measure_client(client, databases, warm_up_s, options)
+            for database in databases.values():
+                database.check_commits(language.title)
+    yield from tables(results)
+    yield (f"Medians of {options.rounds} x {options.seconds:g} s, in alternating turns. Five servers each; {ZONES}. "
+           f"The database is {ZONES.round_trip_us / 1000:g} ms away, and does not sync its commits.")
+    listed = (", ".join(map(" ".join, language.main_job_versions().items())) for language in programs)
+    yield f"Clients: {'; '.join(listed)}."

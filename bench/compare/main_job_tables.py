@@ -1,0 +1,66 @@
+"""The cases of the main job, and their tables as docs/reference/comparison.md has them."""
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from .report import table
+
+CALLERS = NAMES = 1, 64
+# In the order of their turns. Work that etcd defers then falls on a way that is not compared with etcd.
+WAYS = {"fenced": "`fenced`", "claim": "`claim`", "background": "`fenced`, background release",
+        "etcd": "etcd, fenced", "bare": "no lock", "advisory": "advisory lock"}
+OTHERS, OURS = ("bare", "advisory", "etcd"), ("fenced", "claim", "background")
+DATABASE_TITLES = {"postgresql": "PostgreSQL", "mariadb": "MariaDB"}
+
+
+class Case(NamedTuple):
+    database: str
+    names: int
+    callers: int
+    way: str
+
+
+class Figures(NamedTuple):
+    jobs_per_s: float
+    median_s: float
+    cpu_s: float  # of the database, for each job
+    round_trips: int | None  # counted only with one caller
+
+
+Results = dict[Case, Figures]
+
+
+class Measure(NamedTuple):
+    caption: str
+    callers: int
+    baseline: str  # the way by which ours are divided
+    figure: Callable[[Figures], float]
+    text: Callable[[Figures], str]
+
+    def cells(self, results: Results, case: Case) -> list[str]:
+        ways = {way: results[case._replace(way=way)] for way in WAYS}
+        baseline = self.figure(ways[self.baseline])
+        return [*(self.text(ways[way]) for way in OTHERS),
+                *(f"{self.text(ways[way])} ({self.figure(ways[way]) / baseline:.2f})" for way in OURS)]
+
+
+MEASURES = [
+    Measure("The median time of a job with one caller, and in parentheses its ratio to etcd's:", 1, "etcd",
+            lambda of: of.median_s, lambda of: f"{of.median_s * 1000:.1f} ms"),
+    Measure("Jobs per second with 64 callers, and in parentheses their ratio to etcd's:", 64, "etcd",
+            lambda of: of.jobs_per_s, lambda of: f"{of.jobs_per_s:,.0f}"),
+    Measure("A job's round trips to the database, and the database's CPU time, with one caller. The parentheses\n"
+            "show the ratio to the CPU time without a lock:", 1, "bare",
+            lambda of: of.cpu_s, lambda of: f"{of.round_trips} / {of.cpu_s * 1e6:,.0f} µs"),
+]
+
+
+def tables(by_language: dict[str, Results]) -> Iterator[str]:
+    head = ["database", "names", "language", *(WAYS[way] for way in (*OTHERS, *OURS))]
+    cases = next(iter(by_language.values()))
+    for measure in MEASURES:
+        rows = [[DATABASE_TITLES[case.database], str(case.names), language, *measure.cells(results, case)]
+                for case in cases if (case.callers, case.way) == (measure.callers, measure.baseline)
+                for language, results in by_language.items()]
+        if rows:
+            yield measure.caption
+            yield table(head, rows)
