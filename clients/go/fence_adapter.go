@@ -35,7 +35,7 @@ func (f *fence) useTransaction(ctx context.Context, given any) error {
 	}
 	execute := pgxExecutor(tx)
 	if _, ok := tx.(PgxTx); ok && execute != nil {
-		f.execute, f.store, f.runsScripts = execute, postgresqlStore, true
+		f.execute, f.store = execute, postgresqlStore
 		return nil
 	}
 	if _, ok := tx.(sqlHandle); ok || execute != nil {
@@ -48,7 +48,7 @@ func (f *fence) useTransaction(ctx context.Context, given any) error {
 
 func (f *fence) useSQL(ctx context.Context, tx sqlTransaction) (err error) {
 	f.execute, f.store, f.bindsParameters = sqlExecutor(tx), knownDrivers[driverPackage(tx)], true
-	if f.runsScripts = f.store == postgresqlStore; f.store == nil {
+	if f.store == nil {
 		f.store, err = storeOf(ctx, tx)
 	}
 	return err

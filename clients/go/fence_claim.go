@@ -93,7 +93,6 @@ type fence struct {
 	mayLeaveTransaction bool
 
 	bindsParameters bool // whether execute takes parameters
-	runsScripts     bool // whether execute takes several statements in one text
 	isMarkedByKit   bool // whether MySQL's kit has set the savepoint that marks the transaction
 }
 

@@ -1,6 +1,9 @@
 package fencelock
 
-// This file sends the claims and checks of a transaction, in as few round trips as the driver allows.
+// This file sends the claims and checks of a transaction, in few round trips.
+//
+// Each text has one statement. In a text with several, Pgpool-II misses the claim's write, and sends later reads to a
+// standby.
 
 import (
 	"context"
@@ -9,7 +12,6 @@ import (
 	"fmt"
 	"log"
 	"sort"
-	"strings"
 	"time"
 )
 
@@ -52,11 +54,16 @@ func (f *fence) join(ctx context.Context) error {
 }
 
 func (f *fence) joinPostgresql(ctx context.Context, claims []fenceClaim) error {
-	script := []string{postgresqlProbe}
-	if f.runsScripts || f.mayLeaveTransaction {
-		script = []string{probe, releaseProbe}
+	probes := []string{postgresqlProbe}
+	if f.mayLeaveTransaction {
+		probes = []string{probe, releaseProbe}
 	}
-	return outsideIf(f.sendScript(ctx, claims, append(script, postgresqlClaims(claims, f.limit()))), f.store.ended)
+	for _, statement := range probes {
+		if err := f.execute(ctx, statement); err != nil {
+			return outsideIf(err, f.store.ended)
+		}
+	}
+	return f.sendClaims(ctx, claims)
 }
 
 func (f *fence) joinMySQL(ctx context.Context, claims []fenceClaim) error {
@@ -98,16 +105,13 @@ func outsideIf(err error, codes []string) error {
 
 // beforeWork sends the claims of a transaction that has just begun, and marks it with a savepoint.
 func (f *fence) beforeWork(ctx context.Context) error {
-	switch f.store {
-	case postgresqlStore:
-		return f.sendScript(ctx, f.claims, f.postgresqlOpening())
-	case mysqlStore:
+	if f.store == mysqlStore {
 		err := f.callMySQLKit(ctx, f.claims, "begun")
 		if f.isMarkedByKit = !hasSQLCode(err, mysqlCannotCall); f.isMarkedByKit {
 			return err
 		}
 	}
-	if err := f.sendEach(ctx, f.claims); err != nil {
+	if err := f.sendClaims(ctx, f.claims); err != nil {
 		return err
 	}
 	return f.execute(ctx, mark)
@@ -116,25 +120,12 @@ func (f *fence) beforeWork(ctx context.Context) error {
 // afterWork fails if the work has ended the transaction early. It also checks the shared locks again, because the first
 // claim of a resource does not wait for readers.
 func (f *fence) afterWork(ctx context.Context) error {
-	if f.store == postgresqlStore {
-		return endedIf(ctx, f.sendScript(ctx, f.sharedClaims(), f.postgresqlClosing()), f.store.ended)
-	} else if f.isMarkedByKit {
+	if f.isMarkedByKit {
 		return endedIf(ctx, f.callMySQLKit(ctx, f.sharedClaims(), "last"), mysqlEnded)
 	} else if err := endedIf(ctx, f.execute(ctx, releaseMark), f.store.ended); err != nil {
 		return err
 	}
-	return f.sendEach(ctx, f.sharedClaims())
-}
-
-func (f *fence) postgresqlOpening() []string {
-	return []string{postgresqlClaims(f.claims, f.limit()), mark}
-}
-
-func (f *fence) postgresqlClosing() []string {
-	if shared := f.sharedClaims(); shared != nil {
-		return []string{releaseMark, postgresqlClaims(shared, f.limit())}
-	}
-	return []string{releaseMark}
+	return f.sendClaims(ctx, f.sharedClaims())
 }
 
 func endedIf(ctx context.Context, err error, codes []string) error {
@@ -173,17 +164,12 @@ func (f *fence) limit() time.Duration {
 	return Forever
 }
 
-// sendScript sends statements that include the claims, in one text if the driver can run that.
-func (f *fence) sendScript(ctx context.Context, claims []fenceClaim, statements []string) error {
-	if f.runsScripts {
-		statements = []string{strings.Join(statements, "; ")}
+// sendClaims sends the claims without MySQL's fencelock_claim_all().
+func (f *fence) sendClaims(ctx context.Context, claims []fenceClaim) error {
+	if f.store == postgresqlStore && len(claims) > 0 {
+		return f.send(ctx, claims, postgresqlClaims(claims, f.limit()))
 	}
-	for _, statement := range statements {
-		if err := f.send(ctx, claims, statement); err != nil {
-			return err
-		}
-	}
-	return nil
+	return f.sendEach(ctx, claims)
 }
 
 // callMySQLKit makes all claims in one call. After an error of mysqlCannotCall, it has done nothing.
@@ -224,14 +210,10 @@ func (f *fence) sendEach(ctx context.Context, claims []fenceClaim) (err error) {
 	return err
 }
 
+// send runs a statement that makes the claims. It logs a long wait, and translates the database's error.
 func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string, arguments ...any) error {
-	return f.await(ctx, claims, func() error { return f.execute(ctx, statement, arguments...) })
-}
-
-// await calls a function that makes the claims. It logs a long wait, and translates the database's error.
-func (f *fence) await(ctx context.Context, claims []fenceClaim, send func() error) error {
 	if len(claims) == 0 {
-		return send()
+		return f.execute(ctx, statement, arguments...)
 	}
 	isLimited := f.limit() != Forever
 	if !isLimited {
@@ -240,7 +222,7 @@ func (f *fence) await(ctx context.Context, claims []fenceClaim, send func() erro
 				describeClaims(claims), f.patience, blocker, f.store.remedy)
 		}).Stop()
 	}
-	err := send()
+	err := f.execute(ctx, statement, arguments...)
 	switch {
 	case hasSQLCode(err, f.store.stale):
 		return f.staleError(ctx, failedClaim(f.store, claims, err), err)

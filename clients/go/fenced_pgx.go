@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"reflect"
-	"strings"
 	"time"
 )
 
@@ -17,14 +16,12 @@ const (
 	pgxRollbackTimeout = 5 * time.Second
 )
 
-// pgxIsolationLevels has the clauses for BEGIN and SET TRANSACTION.
 var pgxIsolationLevels = map[sql.IsolationLevel]string{
-	sql.LevelDefault:         "",
-	sql.LevelReadUncommitted: " ISOLATION LEVEL READ UNCOMMITTED",
-	sql.LevelReadCommitted:   " ISOLATION LEVEL READ COMMITTED",
-	sql.LevelRepeatableRead:  " ISOLATION LEVEL REPEATABLE READ",
-	sql.LevelSnapshot:        " ISOLATION LEVEL REPEATABLE READ",
-	sql.LevelSerializable:    " ISOLATION LEVEL SERIALIZABLE",
+	sql.LevelReadUncommitted: "READ UNCOMMITTED",
+	sql.LevelReadCommitted:   "READ COMMITTED",
+	sql.LevelRepeatableRead:  "REPEATABLE READ",
+	sql.LevelSnapshot:        "REPEATABLE READ",
+	sql.LevelSerializable:    "SERIALIZABLE",
 }
 
 // PgxTx is satisfied by pgx.Tx. It exists so that this package does not have to import pgx.
@@ -57,102 +54,45 @@ func FencedPgx[Tx PgxTx](ctx context.Context, db PgxDB[Tx], lock Grant, work fun
 	if err != nil {
 		return err
 	}
-	level, ok := pgxIsolationLevels[f.transaction.Isolation]
-	if !ok {
-		return invalidArgument("options", fmt.Sprintf("PostgreSQL has no isolation level %q", f.transaction.Isolation))
-	}
-	f.store, f.runsScripts = postgresqlStore, true
 	return f.whileOpen(func() error {
-		conn, err := pgxConnOf(ctx, db)
+		tx, err := db.Begin(ctx)
 		if err != nil {
 			return err
-		} else if conn == nil {
-			return transactInPgx(ctx, f, db, level, work)
 		}
-		defer conn.release()
-		return transactOnPgxConn(ctx, f, db, conn, level, work)
+		defer rollBackPgx(tx)
+		if err := f.usePgx(ctx, tx); err != nil {
+			return err
+		}
+		if err := f.beforeWork(ctx); err != nil {
+			return err
+		}
+		if err := runWork(ctx, db, tx, work); err != nil {
+			return err
+		}
+		return f.checkAndCommit(ctx, func() error { return tx.Commit(ctx) })
 	})
 }
 
-// transactInPgx needs only the Begin method, so it also works with wrappers and old versions of pgx.
-func transactInPgx[Tx PgxTx](ctx context.Context, f *fence, db PgxDB[Tx], level string,
-	work func(context.Context, Tx) error) error {
-	tx, err := db.Begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer rollBackPgx(tx.Rollback)
-	if f.execute = pgxExecutor(tx); f.execute == nil {
+func (f *fence) usePgx(ctx context.Context, tx PgxTx) error {
+	f.execute, f.store = pgxExecutor(tx), postgresqlStore
+	switch level := f.transaction.Isolation; {
+	case f.execute == nil:
 		return invalidArgument("db", fmt.Sprintf("db began a transaction of type %T, which lacks pgx.Tx's Exec method", tx))
+	case level == sql.LevelDefault:
+		return nil
+	case pgxIsolationLevels[level] == "":
+		return invalidArgument("options", fmt.Sprintf("PostgreSQL has no isolation level %q", level))
+	default:
+		return f.execute(ctx, "SET TRANSACTION ISOLATION LEVEL "+pgxIsolationLevels[level])
 	}
-	opening := f.postgresqlOpening()
-	if level != "" {
-		opening = append([]string{"SET TRANSACTION" + level}, opening...)
-	}
-	if err := f.sendScript(ctx, f.claims, opening); err != nil {
-		return err
-	}
-	if err := runWork(ctx, db, tx, work); err != nil {
-		return err
-	}
-	return f.checkAndCommit(ctx, func() error { return tx.Commit(ctx) })
 }
 
-// transactOnPgxConn sends the claims with BEGIN. It sends the last check with COMMIT only on a pool's connection,
-// because pgx closes the connection if that check fails.
-func transactOnPgxConn[Tx PgxTx](ctx context.Context, f *fence, db any, conn *pgxConn, level string,
-	work func(context.Context, Tx) error) error {
-	opening, closing := append([]string{"BEGIN" + level}, f.postgresqlOpening()...), []string{"COMMIT"}
-	if conn.isPooled {
-		closing = append(f.postgresqlClosing(), closing...)
-	}
-	var tx Tx
-	if err := f.await(ctx, f.claims, func() error {
-		begun, err := conn.begin(ctx, strings.Join(opening, "; "), strings.Join(closing, "; "))
-		tx, _ = begun.(Tx)
-		return err
-	}); err != nil {
-		return err
-	}
-	defer rollBackPgx(tx.Rollback)
-	f.execute = pgxExecutor(tx)
-	if err := runWork(ctx, db, tx, work); err != nil {
-		return err
-	}
-	commit := func() error { return tx.Commit(ctx) }
-	if !conn.isPooled || !conn.isInHealthyTransaction() {
-		return f.checkAndCommit(ctx, commit)
-	}
-	return f.commitWithCheck(ctx, commit)
-}
-
-// commitWithCheck is like checkAndCommit, for a function that sends the last check together with COMMIT.
-func (f *fence) commitWithCheck(ctx context.Context, commit func() error) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	var driver error
-	err := f.await(ctx, f.sharedClaims(), func() error {
-		driver = commit()
-		return driver
-	})
-	switch {
-	case err == nil:
-		f.note(Committed)
-	case hasMessage(driver, pgxTxClosed) || hasSQLCode(driver, f.store.ended):
-		return endedEarly(driver)
-	case !hasSQLCode(driver, f.store.stale) && !hasSQLCode(driver, f.store.blocked):
-		f.note(CommitUnknown) // Only a refusal proves that the COMMIT has not run.
-	}
-	return err
-}
-
-// rollBackPgx calls rollback with a new context, because with a cancelled one pgx would close the caller's
+// rollBackPgx rolls tx back. It uses a new context, because with a cancelled one pgx would close the caller's
 // connection.
-func rollBackPgx(rollback func(context.Context) error) {
+func rollBackPgx(tx PgxTx) {
 	ctx, cancel := context.WithTimeout(context.Background(), pgxRollbackTimeout)
 	defer cancel()
-	_ = rollback(ctx)
+	_ = tx.Rollback(ctx)
 }
 
 // hasPgxTransaction reports whether db is a transaction, or a connection that has one open. pgx would allow Begin there
@@ -161,20 +101,13 @@ func hasPgxTransaction(db any) bool {
 	if _, ok := db.(PgxTx); ok {
 		return true
 	}
-	return pgxStatus(db) != 'I'
-}
-
-// pgxStatus returns PostgreSQL's transaction status. It is 'I', for idle, if db is no open connection.
-func pgxStatus(db any) byte {
 	db = resultOr(reflect.ValueOf(db).MethodByName("Conn"), db)
 	db = resultOr(reflect.ValueOf(db).MethodByName("PgConn"), db)
-	if connection, ok := db.(interface {
+	connection, ok := db.(interface {
 		IsClosed() bool
 		TxStatus() byte
-	}); ok && !connection.IsClosed() {
-		return connection.TxStatus()
-	}
-	return 'I'
+	})
+	return ok && !connection.IsClosed() && connection.TxStatus() != 'I'
 }
 
 // resultOr calls a method without parameters, and returns its result. It returns `otherwise` if there is no such

@@ -66,9 +66,9 @@ function transactionOf(manager) {
 }
 
 /** @param {Adapter} adapter @param {Fence} fence */
-function claimThroughAdapter({ dialect, execute, takesNoValues, runsScripts }, fence) {
+function claimThroughAdapter({ dialect, execute, takesNoValues }, fence) {
   const store = storeNamed(storeNameOf(dialect));
-  return drive(fence.join(store, { bindsValues: !takesNoValues, runsScripts }), (sql, values) => {
+  return drive(fence.join(store, { bindsValues: !takesNoValues }), (sql, values) => {
     const result = execute(sql, values);
     return store === SQLITE ? result : Promise.resolve(result).then(refuseReconnectingDriver);
   });

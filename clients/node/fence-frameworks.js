@@ -8,7 +8,6 @@ const { ignoreErrorEvents, isMysql2, isPg } = require("./fence-drivers");
  * @property {string} dialect The framework's name for its database.
  * @property {(sql: string, values: string[]) => unknown} execute Runs one statement, which has a `?` for each value.
  * @property {boolean} [takesNoValues]
- * @property {boolean} [runsScripts] Whether one text can have several statements.
  */
 /**
  * @typedef {object} Framework
@@ -107,7 +106,7 @@ const FRAMEWORKS = {
     isPool: (object) => "totalCount" in object,
     adapt(connection) {
       ignoreErrorEvents(connection);
-      return { dialect: "postgresql", execute: (sql) => connection.query(sql), runsScripts: true };
+      return withNativePlaceholders("postgresql", (sql, values) => connection.query(sql, values));
     },
   },
   mysql2: {

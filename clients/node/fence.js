@@ -14,11 +14,14 @@ const { recordOf } = require("./work-record");
 /** @import { ClaimOptions, Grant } from "./fenced" */
 /** @import { BoundStatement, Claim, Store } from "./fence-stores" */
 
-/** @typedef {Generator<string | BoundStatement, void, void>} Statements */
+/**
+ * Each text has one statement. In a text with several, Pgpool-II misses the claim's write, and sends later reads to a
+ * standby.
+ * @typedef {Generator<string | BoundStatement, void, void>} Statements
+ */
 /**
  * @typedef {object} Abilities What a driver can run, besides one statement without parameters.
  * @property {boolean} [bindsValues]
- * @property {boolean} [runsScripts] Whether one text can have several statements.
  * @property {boolean} [mayLeaveTransaction] True for the application's own function, which might run each statement in a
  *     transaction of its own. Only a probe of two statements detects that.
  */
@@ -119,10 +122,9 @@ class Fence {
   }
 
   /** @param {Claim[]} claims @param {number} wait @param {Abilities} abilities @returns {Statements} */
-  *#joinPostgresql(claims, wait, { bindsValues, runsScripts, mayLeaveTransaction }) {
-    if (!runsScripts) yield* whileOpen(POSTGRESQL, mayLeaveTransaction ? PROBE : [POSTGRESQL_PROBE], outside);
-    const statement = runsScripts ? [...PROBE, sql.postgresqlClaims(claims, wait)].join("; ")
-      : (bindsValues ? sql.boundPostgresqlClaims : sql.postgresqlClaims)(claims, wait);
+  *#joinPostgresql(claims, wait, { bindsValues, mayLeaveTransaction }) {
+    yield* whileOpen(POSTGRESQL, mayLeaveTransaction ? PROBE : [POSTGRESQL_PROBE], outside);
+    const statement = (bindsValues ? sql.boundPostgresqlClaims : sql.postgresqlClaims)(claims, wait);
     yield* whileOpen(POSTGRESQL, this.#send(POSTGRESQL, claims, wait, statement), outside);
   }
 
@@ -140,15 +142,11 @@ class Fence {
    */
   *beforeWork(store, opening = []) {
     const claims = this.#claims, wait = this.#wait ?? Infinity;
-    if (store === POSTGRESQL) {
-      yield* this.#send(store, claims, wait, [...opening, sql.postgresqlClaims(claims, wait), MARK].join("; "));
-      return;
-    }
     for (const statement of opening) yield statement;
     this.#isMarkedByKit = store === MYSQL
       && (yield* this.#callMysqlKit(claims, wait, opening.includes("START TRANSACTION") ? "begun" : "first"));
     if (this.#isMarkedByKit) return;
-    yield* this.#sendEach(store, claims, wait);
+    yield* this.#sendClaims(store, claims, wait);
     yield MARK;
   }
 
@@ -161,31 +159,14 @@ class Fence {
    */
   *afterWork(store, closing = []) {
     const shared = this.#claims.filter(({ isShared }) => isShared), wait = this.#wait ?? Infinity;
-    if (store === POSTGRESQL) {
-      yield* this.#commitInPostgresql(shared, wait, closing);
-      return;
-    }
     if (!this.#isMarkedByKit) {
       yield* whileOpen(store, [RELEASE_MARK], endedEarly);
-      yield* this.#sendEach(store, shared, wait);
+      yield* this.#sendClaims(store, shared, wait);
     } else if (!(yield* this.#callMysqlKit(shared, wait, "last"))) {
       throw noKit(store, undefined); // The kit is being loaded again, or the work has changed the database.
     }
     this.note("unknown");
     for (const statement of closing) yield statement;
-  }
-
-  /** @param {Claim[]} shared @param {number} wait @param {string[]} closing @returns {Statements} */
-  *#commitInPostgresql(shared, wait, closing) {
-    const checks = shared.length > 0 ? [sql.postgresqlClaims(shared, wait)] : [];
-    const script = [RELEASE_MARK, ...checks, ...closing].join("; ");
-    try {
-      yield* whileOpen(POSTGRESQL, checks.length > 0 ? this.#send(POSTGRESQL, shared, wait, script) : [script], endedEarly);
-    } catch (error) {
-      // Only a refusal proves that the COMMIT has not run.
-      if (!reports(POSTGRESQL, error, [...POSTGRESQL.stale, ...POSTGRESQL.blocked])) this.note("unknown");
-      throw error;
-    }
   }
 
   /**
@@ -209,9 +190,11 @@ class Fence {
   }
 
   /** @param {Store} store @param {Claim[]} claims @param {number} wait @returns {Statements} */
-  *#sendEach(store, claims, wait) {
-    if (store === SQLITE) yield* this.#sendToSqlite(claims, wait);
-    else if (claims.length > 0) yield* this.#sendEachToMysql(claims, wait, (claim) => sql.mysqlClaim(claim, false));
+  *#sendClaims(store, claims, wait) {
+    if (claims.length === 0) return;
+    if (store === POSTGRESQL) yield* this.#send(store, claims, wait, sql.postgresqlClaims(claims, wait));
+    else if (store === SQLITE) yield* this.#sendToSqlite(claims, wait);
+    else yield* this.#sendEachToMysql(claims, wait, (claim) => sql.mysqlClaim(claim, false));
   }
 
   /**

@@ -43,7 +43,7 @@ GO_CLAIM = {
     "fence_send.go": [
         ("accepts_stale_token", "case hasSQLCode(err, f.store.stale):",
          "case hasSQLCode(err, f.store.stale):\nreturn nil\ncase false:"),
-        ("needs_no_transaction", "script = []string{probe, releaseProbe}", "script = nil"),
+        ("needs_no_transaction", "range probes {", "range probes[:0] {"),
         ("claims_first_name_only", "f.joinPostgresql(ctx, f.claims)", "f.joinPostgresql(ctx, f.claims[:1])"),
     ],
     "fenced.go": [
@@ -66,7 +66,7 @@ NODE_CLAIM = {
     "fence.js": [
         ("accepts_stale_token", "throw yield* staleError(store, sql.failedClaim(store, claims, error), error)",
          "return"),
-        ("needs_no_transaction", "[...PROBE, sql.postgresqlClaims", "[sql.postgresqlClaims"),
+        ("needs_no_transaction", "mayLeaveTransaction ? PROBE : [POSTGRESQL_PROBE]", "[]"),
         ("claims_first_name_only", "this.#claims, wait = this.#wait ?? limitOf",
          "[this.#claims[0]], wait = this.#wait ?? limitOf"),
     ],

@@ -32,7 +32,7 @@ def has_postgresql_transaction(connection: Any) -> bool:
             connection = connection.connection
         if hasattr(connection, "is_in_transaction"):  # asyncpg
             return connection.is_in_transaction() is True
-        if is_in_pipeline(connection):
+        if _is_in_pipeline(connection):
             return False
         # psycopg 2 does not notice a COMMIT in SQL. Its status then says that it need not begin a transaction.
         will_begin = hasattr(connection, "pgconn") or connection.status == PSYCOPG2_READY
@@ -40,8 +40,8 @@ def has_postgresql_transaction(connection: Any) -> bool:
     return False
 
 
-def is_in_pipeline(connection: Any) -> bool:
-    """In a pipeline, psycopg takes one statement at a time, and its status can be outdated."""
+def _is_in_pipeline(connection: Any) -> bool:
+    """In a pipeline, psycopg's status can be outdated."""
     return bool(getattr(getattr(connection, "pgconn", None), "pipeline_status", False))
 
 

@@ -10,16 +10,12 @@ from __future__ import annotations
 
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
-from importlib import import_module
-from typing import Any, AsyncIterator, Callable, Coroutine, Iterator, Tuple
+from typing import Any, AsyncIterator, Callable, Iterator
 
 from ._errors import FenceError
-from ._fence import Fence, MysqlStart, in_transaction, run_blocking
-from ._fence_connections import PSYCOPG2_READY, is_in_pipeline
-from ._fence_sending import Execute
+from ._fence import Fence, MysqlStart, in_transaction
+from ._fence_connections import PSYCOPG2_READY
 from ._fence_stores import MYSQL, MYSQL_ALREADY_OPEN, POSTGRESQL, SQLITE
-
-_Step = Callable[[Execute], Coroutine[Any, Any, None]]
 
 _PQTRANS_BUSY = (1, 2, 3)  # The transaction states ACTIVE, INTRANS and INERROR of libpq.
 _SERVER_STATUS_IN_TRANS = 1  # The MySQL protocol's flag for an open transaction.
@@ -69,12 +65,10 @@ async def psycopg_execute_async(connection: Any, sql: str) -> None:
 def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     execute = partial(psycopg_execute, connection)
     _require_idle(connection)
-    transaction, begin, end = _psycopg_steps(connection, fence, "Transaction")
     try:
-        with transaction:
-            run_blocking(begin, execute)
+        # Inside connection.transaction(), psycopg forbids commit().
+        with connection.transaction(), fence.around_work(POSTGRESQL, execute):
             yield connection
-            run_blocking(end, execute)
     except BaseException:
         if _is_busy(connection):  # The transaction is still open, so the rollback has failed.
             connection.close()
@@ -85,42 +79,15 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
 async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncIterator[Any]:
     execute = partial(psycopg_execute_async, connection)
     _require_idle(connection)
-    transaction, begin, end = _psycopg_steps(connection, fence, "AsyncTransaction")
     try:
-        async with transaction:
-            await begin(execute)
+        async with connection.transaction():
+            await fence.before_work(POSTGRESQL, execute)
             yield connection
-            await end(execute)
+            await fence.after_work(POSTGRESQL, execute)
     except BaseException:
         if _is_busy(connection):  # psycopg 3.1.7 cannot roll back if the task was cancelled during a statement
             await connection.close()
         raise
-
-
-def _psycopg_steps(connection: Any, fence: Fence, kind: str) -> Tuple[Any, _Step, _Step]:
-    """Returns a transaction block of psycopg, and the steps before and after the work.
-
-    Inside its block, psycopg forbids commit(), and rolls back after an error. The block leaves BEGIN and COMMIT to the
-    steps, which send them with the claims. If a release of psycopg renames the two methods, it will send each of these
-    statements again, which PostgreSQL ignores.
-    """
-    if is_in_pipeline(connection):
-        return connection.transaction(), partial(fence.before_work, POSTGRESQL), partial(fence.after_work, POSTGRESQL)
-    transaction = getattr(import_module("psycopg"), kind)(connection)
-    transaction._get_enter_commands = transaction._get_commit_commands = tuple
-    begin = [_psycopg_begin(connection)] if connection.autocommit else []  # Otherwise psycopg sends it.
-    return transaction, partial(fence.begin_postgresql, begin=begin), fence.commit_postgresql
-
-
-def _psycopg_begin(connection: Any) -> str:
-    words = ["BEGIN"]
-    if connection.isolation_level is not None:
-        words.append(f"ISOLATION LEVEL {connection.isolation_level.name.replace('_', ' ')}")
-    if connection.read_only is not None:
-        words.append("READ ONLY" if connection.read_only else "READ WRITE")
-    if connection.deferrable is not None:
-        words.append("DEFERRABLE" if connection.deferrable else "NOT DEFERRABLE")
-    return " ".join(words)
 
 
 @contextmanager

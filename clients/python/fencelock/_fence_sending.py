@@ -47,8 +47,6 @@ class Frame:
 
     first: Sequence[str] = ()  # Boolean expressions before and after the claims, in the same statement.
     last: Sequence[str] = ()
-    before: Sequence[str] = ()  # Other statements in the same text, which only some drivers accept.
-    after: Sequence[str] = ()
 
 
 def no_kit(store: Store) -> FenceError:
@@ -60,7 +58,10 @@ def no_kit(store: Store) -> FenceError:
 
 async def send_to_postgresql(execute: Execute, claims: List[Claim], frame: Frame, binds: bool,
                              limit_ms: Optional[int]) -> bool:
-    """Sends the claims as the elements of one array, which PostgreSQL evaluates in order. That works with every kit."""
+    """Sends the claims as the elements of one array, which PostgreSQL evaluates in order. That works with every kit.
+
+    Add no other statement to the text. Pgpool-II would miss the claim's write, and send later reads to a standby.
+    """
     values: Dict[str, object] = {}
     calls = []
     for number, own in enumerate(claims):
@@ -75,7 +76,7 @@ async def send_to_postgresql(execute: Execute, claims: List[Claim], frame: Frame
             calls.insert(0, "set_config('fencelock.several', 'on', true)")  # A timeout then names its resource.
         calls = [POSTGRESQL.set_limit.format(ms=limit_ms), *calls, POSTGRESQL.restore_limit]
     elements = ", ".join([*frame.first, *(f"{call} IS NULL" for call in calls), *frame.last])
-    text = "; ".join([*frame.before, *([f"SELECT ARRAY[{elements}]"] if elements else []), *frame.after])
+    text = f"SELECT ARRAY[{elements}]"
     try:
         await execute(Bound(text, values) if values else text)
     except Exception as error:

@@ -66,8 +66,10 @@ def postgresql():
         server.sql("CREATE DATABASE payouts TEMPLATE postgres")
         server.sql("CREATE DATABASE serial TEMPLATE postgres")
         server.sql("ALTER DATABASE serial SET default_transaction_isolation = serializable")
-        yield Database("postgresql", server.port, connect_to_postgresql(server.port),
-                       "SET LOCAL lock_timeout = 20; SELECT fencelock.claim(%s, %s)")
+        database = Database("postgresql", server.port, connect_to_postgresql(server.port),
+                            "SET LOCAL lock_timeout = 20; SELECT fencelock.claim(%s, %s)")
+        database.server = server
+        yield database
 
 
 @contextlib.contextmanager

@@ -50,6 +50,11 @@ foreach language, player : players + {
         env: python_environment + node_environment,
         depends: [player[1], fencelock_tool, fencelockd],
         suite: 'fence', timeout: 300)
+    test('pgpool_' + language, python,
+        args: [files('play.py'), 'pgpool', language, player[0]],
+        env: python_environment + node_environment,
+        depends: [player[1], fencelock_tool, fencelockd],
+        suite: ['fence', 'long'], timeout: 300)
     test('released_kits_' + language, python,
         args: [files('play.py'), 'plain', language, player[0]],
         env: python_environment + node_environment + {'RELEASED_KITS': '1'},

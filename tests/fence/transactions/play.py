@@ -1,8 +1,9 @@
 """Plays cases.py and the page's examples through each driver of a language, with real databases and locks.
 
-    play.py fenced|claim|plain|trips LANGUAGE COMMAND...
+    play.py fenced|claim|plain|trips|pgpool LANGUAGE COMMAND...
 
-`claim` plays claim_cases.py instead, and `plain` its quick cases without a framework. `trips` plays round_trips.py.
+`claim` plays claim_cases.py instead, and `plain` its quick cases without a framework. `trips` plays round_trips.py,
+and `pgpool` plays behind_pgpool.py.
 The command starts the language's player; ONLY=TEXT selects tests by name.
 MYSQL_SERVER chooses among those of databases.py. RELEASED_KITS=1 loads the kits of the last release.
 
@@ -49,6 +50,7 @@ import sys
 import tempfile
 import unittest
 
+import behind_pgpool
 import cases
 import claim_cases
 import databases
@@ -331,6 +333,12 @@ def trips_plan(language):
         yield driver, name, [type("Pinned", (round_trips.RoundTrips,), {"added": added})], []
 
 
+def pgpool_plan(language):
+    for (driver, name), (added, _) in plans.of(language).ROUND_TRIPS.items():
+        if name == "postgresql":
+            yield driver, name, [behind_pgpool.ClaimCases] + [behind_pgpool.FencedCases] * (added is not None), []
+
+
 def suite_of(plan, language, stores, **shared):
     drivers = plans.of(language).DRIVERS + plans.of(language).CLAIMING
     played = {number for *_, examples in drivers for number in examples}
@@ -345,11 +353,14 @@ def suite_of(plan, language, stores, **shared):
 
 
 def main(part, language, *command):
-    plan = {"fenced": fenced_plan, "claim": claim_plan, "plain": plain_plan, "trips": trips_plan}[part]
+    plan = {"fenced": fenced_plan, "claim": claim_plan, "plain": plain_plan, "trips": trips_plan,
+            "pgpool": pgpool_plan}[part]
     with contextlib.ExitStack() as stack:
         cluster, redis = stack.enter_context(Bed(nodes=1)), stack.enter_context(Redis())
         cluster.tool("run", "first", "--", "true", check=True)  # uses up token 1: assert_highest() needs a lower one
         stores = {name: stack.enter_context(getattr(databases, name)()) for name in plans.ALL}
+        if part == "pgpool":
+            behind_pgpool.Steps.pgpool = stack.enter_context(behind_pgpool.Pgpool(stores["postgresql"]))
         player = Player(command, dict(cluster.environment(), FENCELOCK_REDIS=redis.address))
         stack.callback(player.close)
         runner = unittest.TextTestRunner(failfast="FAIL_FAST" in os.environ)  # for seeded bugs

@@ -5,6 +5,7 @@ node_cases = {
     'fenced_node': [node_transactions / 'play.py', 'fenced', 'node', node_player],
     'claim_node': [node_transactions / 'play.py', 'claim', 'node', node_player],
     'round_trips_node_frameworks': [node_transactions / 'play.py', 'trips', 'node', node_player],
+    'pgpool_node_frameworks': [node_transactions / 'play.py', 'pgpool', 'node', node_player],
     'connections_node': [node_transactions / 'node/connections.py', node_player],
 }
 foreach name, arguments : node_cases

@@ -6,7 +6,6 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
-import java.util.Set;
 
 /**
  * Sends the statements before and after the work of {@link Fence#run}. A savepoint marks the transaction. It disappears
@@ -18,9 +17,6 @@ final class MarkedTransaction {
     // The errors of MySQL's kit for a transaction that was already open, and for one that has ended.
     private static final List<String> MYSQL_ACTIVE = List.of("32009");
     private static final List<String> MYSQL_ENDED = List.of("32010");
-    /** Other connections may have a commit() that does more, or that refuses, as in a distributed transaction. */
-    private static final Set<String> COMMITTING_PLAINLY =
-        Set.of("org.postgresql.jdbc.PgConnection", "com.zaxxer.hikari.pool.HikariProxyConnection");
 
     private final Dialect store;
     private final Connection connection;
@@ -44,27 +40,18 @@ final class MarkedTransaction {
         return isOwn;
     }
 
-    /** Returns whether {@link #finish} also commits. The driver's commit() then has nothing to send. */
-    boolean commitsWithCheck() {
-        return store == Dialect.POSTGRESQL && COMMITTING_PLAINLY.contains(connection.getClass().getName());
-    }
-
     void begin(List<Claim> claims, Duration limit) throws SQLException {
-        if (store == Dialect.POSTGRESQL) {
-            new ClaimBatch(claims, limit).sendToPostgresql(executor, Past.NOTHING, "%s; " + MARK);
-        } else if (store != Dialect.MYSQL || !beginByKit(claims, limit)) {
-            requireIdle();
-            store.sendEach(executor, claims, Past.NOTHING, limit);
-            executor.execute(MARK);
-        }
+        if (store == Dialect.MYSQL && beginByKit(claims, limit))
+            return;
+        requireIdle();
+        send(claims, limit);
+        executor.execute(MARK);
     }
 
     /** Throws if the work has ended the transaction early, and checks the shared claims again. */
     void finish(List<Claim> shared, Duration limit) throws SQLException {
         try {
-            if (store == Dialect.POSTGRESQL)
-                finishInPostgresql(shared, limit);
-            else if (!isMarkedByKit)
+            if (!isMarkedByKit)
                 executor.execute(store == Dialect.H2 ? H2Fence.REQUIRE_CLAIM : RELEASE_MARK);
             else if (!new ClaimBatch(shared, limit).sendToMysql(executor, Past.NOTHING, "last"))
                 throw store.noKit(null); // The kit is being loaded again, or the work has changed the database.
@@ -74,8 +61,8 @@ final class MarkedTransaction {
                     + "committed, rolled back or caught a database error: later statements were not protected", error);
             throw error;
         }
-        if (store != Dialect.POSTGRESQL && !isMarkedByKit && !shared.isEmpty())
-            store.sendEach(executor, shared, Past.NOTHING, limit);
+        if (!isMarkedByKit && !shared.isEmpty())
+            send(shared, limit);
     }
 
     private void requireIdle() throws SQLException {
@@ -97,11 +84,10 @@ final class MarkedTransaction {
         }
     }
 
-    private void finishInPostgresql(List<Claim> shared, Duration limit) throws SQLException {
-        String commit = commitsWithCheck() ? "; COMMIT" : "";
-        if (shared.isEmpty())
-            executor.execute(RELEASE_MARK + commit);
+    private void send(List<Claim> claims, Duration limit) throws SQLException {
+        if (store == Dialect.POSTGRESQL)
+            new ClaimBatch(claims, limit).sendToPostgresql(executor, Past.NOTHING);
         else
-            new ClaimBatch(shared, limit).sendToPostgresql(executor, Past.NOTHING, RELEASE_MARK + "; %s" + commit);
+            store.sendEach(executor, claims, Past.NOTHING, limit);
     }
 }

@@ -208,14 +208,12 @@ def the_transaction_has_the_modes_of_the_connection(_, database, lock):
     database.isolation_level = database.deferrable = database.read_only = None
 
 
-@habit("psycopg(-autocommit)?")
-def psycopg_repeats_no_begin_and_no_commit(_, database, lock):
-    notices = []
-    database.add_notice_handler(notices.append)
-    with fenced(database, lock), database.transaction():
-        pass
-    database.remove_notice_handler(notices.append)
-    expect.assertEqual(notices, [])
+@habit("psycopg2?(-autocommit)?")
+def the_error_after_reset_all_names_it(_, database, lock):
+    with refused("TRANSACTION_ENDED", "RESET ALL"), fenced(database, lock):
+        database.cursor().execute("RESET ALL")
+    with fenced(database, lock):
+        database.cursor().execute("RESET lock_timeout")
 
 
 @habit("psycopg(-autocommit)?")

@@ -104,7 +104,7 @@ func TestFencedPgxUsesTheBeginOfAWrapper(t *testing.T) {
 // hiddenConnector hides the driver, as a tracing wrapper does.
 type hiddenConnector struct{ driver.Connector }
 
-func TestAnUnknownDriverGetsOneStatementAtATime(t *testing.T) {
+func TestAnUnknownDriverIsFenced(t *testing.T) {
 	db := sql.OpenDB(hiddenConnector{stdlib.GetConnector(*must(pgx.ParseConfig("")))})
 	defer db.Close()
 	run := func(token uint64, statement string) error {
