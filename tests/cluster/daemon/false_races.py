@@ -19,8 +19,9 @@ class FalseRaces(unittest.TestCase):
         run("clang-19", "-fsanitize=thread", "-o", cls.program, pathlib.Path(__file__).with_suffix(".c"), "-luv")
 
     def report(self, *arguments, suppressions, code):
-        options = {"TSAN_OPTIONS": f"suppressions='{suppressions}'"}
-        return run(self.program, *arguments, env=os.environ | options, code=code).stderr
+        # scripts/run-tests sends reports to a file, by the options of other sanitizers too.
+        options = {"PATH": os.environ["PATH"], "TSAN_OPTIONS": f"suppressions='{suppressions}'"}
+        return run(self.program, *arguments, env=options, code=code).stderr
 
     def test_control_each_call_is_reported_without_the_file(self):
         for call in CALLS:
