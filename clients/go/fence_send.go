@@ -120,7 +120,9 @@ func (f *fence) beforeWork(ctx context.Context) error {
 // afterWork fails if the work has ended the transaction early. It also checks the shared locks again, because the first
 // claim of a resource does not wait for readers.
 func (f *fence) afterWork(ctx context.Context) error {
-	if f.isMarkedByKit {
+	if f.isMarkedByKit && len(f.sharedClaims()) == 0 { // This needs no kit, so the work may have changed the database.
+		return endedIf(ctx, f.execute(ctx, "RELEASE SAVEPOINT fencelock_work"), f.store.ended)
+	} else if f.isMarkedByKit {
 		return endedIf(ctx, f.callMySQLKit(ctx, f.sharedClaims(), "last"), mysqlEnded)
 	} else if err := endedIf(ctx, f.execute(ctx, releaseMark), f.store.ended); err != nil {
 		return err

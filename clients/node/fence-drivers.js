@@ -104,17 +104,6 @@ async function pgLink(database) {
   };
 }
 
-/**
- * Returns the server's status flags. Recent versions of mysql2 remember them, but only from answers without rows. That
- * is enough in autocommit mode, where no query begins a transaction, provided that no statement is running.
- * @param {any} connection @returns {Promise<number>}
- */
-async function mysql2Status(connection) {
-  const { serverStatus, _command: running } = connection.connection;
-  const isIdle = (serverStatus & (SERVER_STATUS_IN_TRANS | SERVER_STATUS_AUTOCOMMIT)) === SERVER_STATUS_AUTOCOMMIT;
-  return isIdle && !running ? serverStatus : (await connection.query("DO 0"))[0].serverStatus;
-}
-
 /** @param {any} database @returns {Promise<Link>} */
 async function mysql2Link(database) {
   const isPool = "getConnection" in database;
@@ -127,7 +116,8 @@ async function mysql2Link(database) {
     identity: connection.connection,
     connection,
     async isInTransaction() {
-      const status = await mysql2Status(connection);
+      // The status that the driver remembers is outdated after an error, such as that of a procedure.
+      const status = (await connection.query("DO 0"))[0].serverStatus;
       wasAutocommit = (status & SERVER_STATUS_AUTOCOMMIT) !== 0;
       return (status & SERVER_STATUS_IN_TRANS) !== 0;
     },

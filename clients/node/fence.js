@@ -33,6 +33,7 @@ const MYSQL_OUTSIDE = "32008", MYSQL_ACTIVE = "32009", MYSQL_ENDED = "32010"; //
 const MYSQL_CANNOT_CALL = ["1305", "1370"]; // The procedure is missing, or not granted.
 const MYSQL_INTERRUPTED = ["1317", "1969", "3024"]; // A procedure cannot clean up after these errors.
 const MARK = "SAVEPOINT fencelock", RELEASE_MARK = "RELEASE SAVEPOINT fencelock";
+const RELEASE_KIT_MARK = "RELEASE SAVEPOINT fencelock_work";
 const PROBE = ["SAVEPOINT fencelock_probe", "RELEASE SAVEPOINT fencelock_probe"];
 // Fails outside a transaction, but only if it is sent alone. Unlike a savepoint, it needs no second statement.
 const POSTGRESQL_PROBE = "LOCK TABLE pg_catalog.pg_am IN ACCESS SHARE MODE";
@@ -162,6 +163,8 @@ class Fence {
     if (!this.#isMarkedByKit) {
       yield* whileOpen(store, [RELEASE_MARK], endedEarly);
       yield* this.#sendClaims(store, shared, wait);
+    } else if (shared.length === 0) { // This needs no kit, so the work may have changed the database.
+      yield* whileOpen(store, [RELEASE_KIT_MARK], endedEarly);
     } else if (!(yield* this.#callMysqlKit(shared, wait, "last"))) {
       throw noKit(store, undefined); // The kit is being loaded again, or the work has changed the database.
     }

@@ -326,6 +326,15 @@ class PostgresqlCases:
 
 
 class MysqlCases:
+    def test_the_work_may_change_the_default_database(self):
+        self.enter()
+        self.insert(1)
+        self.expect("ok", "sql", "USE information_schema")
+        answer = self.player.ask("return")
+        self.player.open(self.driver, self.database)
+        self.assertEqual(answer, "ok")
+        self.assert_payments(1)
+
     def test_a_claim_that_has_waited_for_the_previous_holder_sees_its_commit(self):
         for _ in range(2):  # without a row, and with one
             self.database.query("DELETE FROM payment")

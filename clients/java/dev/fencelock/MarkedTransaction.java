@@ -14,6 +14,7 @@ import java.util.List;
 final class MarkedTransaction {
     private static final String MARK = "SAVEPOINT fencelock";
     private static final String RELEASE_MARK = "RELEASE SAVEPOINT fencelock";
+    private static final String RELEASE_KIT_MARK = "RELEASE SAVEPOINT fencelock_work";
     // The errors of MySQL's kit for a transaction that was already open, and for one that has ended.
     private static final List<String> MYSQL_ACTIVE = List.of("32009");
     private static final List<String> MYSQL_ENDED = List.of("32010");
@@ -53,10 +54,12 @@ final class MarkedTransaction {
         try {
             if (!isMarkedByKit)
                 executor.execute(store == Dialect.H2 ? H2Fence.REQUIRE_CLAIM : RELEASE_MARK);
+            else if (shared.isEmpty()) // This needs no kit, so the work may have changed the database.
+                executor.execute(RELEASE_KIT_MARK);
             else if (!new ClaimBatch(shared, limit).sendToMysql(executor, Past.NOTHING, "last"))
                 throw store.noKit(null); // The kit is being loaded again, or the work has changed the database.
         } catch (SQLException error) {
-            if (isMarkedByKit ? store.reports(error, MYSQL_ENDED) : store.reportsEnd(error))
+            if (isMarkedByKit && !shared.isEmpty() ? store.reports(error, MYSQL_ENDED) : store.reportsEnd(error))
                 throw new FenceException("TRANSACTION_ENDED", "the fenced transaction ended early, because your code "
                     + "committed, rolled back or caught a database error: later statements were not protected", error);
             throw error;

@@ -28,7 +28,7 @@ CLAIMING = WITH_TRANSACTION + claiming(
     {"connection": MY, "knex": ALL, "postgres4": PG, "prisma7": ALL, "sequelize": PG + MY}, "/function")
 ROUND_TRIPS = {
     ("pg/connection", "postgresql"): (3, 2), ("pg-pool/connection", "postgresql"): (3, 2),
-    ("mysql2/connection", "mysql"): (2, 1), ("mysql2-pool/connection", "mysql"): (2, 1),
+    ("mysql2/connection", "mysql"): (3, 1), ("mysql2-pool/connection", "mysql"): (3, 1),
 }
 if os.environ.get("NODE_FRAMEWORKS"):  # under tests/frameworks/node/runtime.py
     ROUND_TRIPS = {(driver, store): (None, 2 if store == "postgresql" else 1)
