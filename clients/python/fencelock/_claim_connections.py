@@ -9,7 +9,7 @@ from typing import Any, Callable, Optional, Tuple
 
 from ._errors import InvalidType
 from ._fence_connections import alchemy_execute
-from ._fence_drivers import psycopg_execute, psycopg_execute_async
+from ._fence_psycopg import psycopg_execute, psycopg_execute_async
 from ._fence_sending import Execute
 from ._fenced import kinds_of
 

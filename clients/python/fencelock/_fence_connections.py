@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from importlib import import_module
 from typing import Any, Dict, Union
 
-_PQTRANS_INTRANS = 2  # libpq's state for an open transaction.
+PQTRANS_INTRANS, PQTRANS_INERROR = 2, 3  # libpq's states for an open transaction, and for an aborted one.
 PSYCOPG2_READY = 1  # psycopg 2's status for a connection without a transaction.
 
 
@@ -32,15 +32,15 @@ def has_postgresql_transaction(connection: Any) -> bool:
             connection = connection.connection
         if hasattr(connection, "is_in_transaction"):  # asyncpg
             return connection.is_in_transaction() is True
-        if _is_in_pipeline(connection):
+        if is_in_pipeline(connection):
             return False
         # psycopg 2 does not notice a COMMIT in SQL. Its status then says that it need not begin a transaction.
         will_begin = hasattr(connection, "pgconn") or connection.status == PSYCOPG2_READY
-        return bool(connection.info.transaction_status == _PQTRANS_INTRANS or will_begin and not connection.autocommit)
+        return bool(connection.info.transaction_status == PQTRANS_INTRANS or will_begin and not connection.autocommit)
     return False
 
 
-def _is_in_pipeline(connection: Any) -> bool:
+def is_in_pipeline(connection: Any) -> bool:
     """In a pipeline, psycopg's status can be outdated."""
     return bool(getattr(getattr(connection, "pgconn", None), "pipeline_status", False))
 

@@ -1,16 +1,13 @@
-"""Fenced transactions on the connections of psycopg 2 and 3, PyMySQL and sqlite3.
+"""Fenced transactions on the connections of psycopg 2, PyMySQL and sqlite3.
 
 Autocommit is turned off during the work. If the work ends the transaction early, its later writes can therefore still
 be rolled back.
-
-psycopg 3 must not prepare the fence's statements, because behind a connection pooler the next transaction may run in a
-different server session.
 """
 from __future__ import annotations
 
-from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from typing import Any, AsyncIterator, Callable, Iterator
+from typing import Any, Callable, Iterator
 
 from ._errors import FenceError
 from ._fence import Fence, MysqlStart, in_transaction
@@ -23,7 +20,7 @@ _SERVER_STATUS_IN_TRANS = 1  # The MySQL protocol's flag for an open transaction
 
 @contextmanager
 def psycopg2_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
-    _require_idle(connection)
+    require_idle(connection)
     restore = _override(connection, "autocommit", False)
     transaction = _Psycopg2Transaction(connection)
     with _committing(transaction, restore), fence.around_work(POSTGRESQL, connection.cursor().execute):
@@ -47,47 +44,6 @@ class _Psycopg2Transaction:
         if self._connection.status == PSYCOPG2_READY:
             self._connection.cursor().execute("SELECT 1")
         self._connection.tpc_rollback()
-
-
-def psycopg_execute(connection: Any, sql: str) -> None:
-    cursor = connection.execute(sql, prepare=False)
-    if sql.startswith("SELECT"):
-        cursor.fetchall()  # In pipeline mode, execute() does not wait for the answer, but fetchall() does.
-
-
-async def psycopg_execute_async(connection: Any, sql: str) -> None:
-    cursor = await connection.execute(sql, prepare=False)
-    if sql.startswith("SELECT"):
-        await cursor.fetchall()
-
-
-@contextmanager
-def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
-    execute = partial(psycopg_execute, connection)
-    _require_idle(connection)
-    try:
-        # Inside connection.transaction(), psycopg forbids commit().
-        with connection.transaction(), fence.around_work(POSTGRESQL, execute):
-            yield connection
-    except BaseException:
-        if _is_busy(connection):  # The transaction is still open, so the rollback has failed.
-            connection.close()
-        raise
-
-
-@asynccontextmanager
-async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncIterator[Any]:
-    execute = partial(psycopg_execute_async, connection)
-    _require_idle(connection)
-    try:
-        async with connection.transaction():
-            await fence.before_work(POSTGRESQL, execute)
-            yield connection
-            await fence.after_work(POSTGRESQL, execute)
-    except BaseException:
-        if _is_busy(connection):  # psycopg 3.1.7 cannot roll back if the task was cancelled during a statement
-            await connection.close()
-        raise
 
 
 @contextmanager
@@ -168,12 +124,12 @@ def _refuse_commit(method: str) -> None:
                      reason="IN_TRANSACTION")
 
 
-def _is_busy(connection: Any) -> bool:
+def is_busy(connection: Any) -> bool:
     return connection.info.transaction_status in _PQTRANS_BUSY
 
 
-def _require_idle(connection: Any) -> None:
-    if _is_busy(connection):
+def require_idle(connection: Any) -> None:
+    if is_busy(connection):
         raise in_transaction()
 
 

@@ -5,6 +5,7 @@ from contextlib import AsyncExitStack, ExitStack, contextmanager
 from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Tuple, Union
 
 from . import _fence_drivers as drivers
+from . import _fence_psycopg as psycopg
 from . import _fence_sqlalchemy as alchemy
 from ._arguments import Seconds
 from ._context import WorkVariable
@@ -19,7 +20,7 @@ Begin = Callable[[Any, Fence], Any]
 # name of the object's class, or of one of its base classes.
 _SYNC: Dict[str, Begin] = {
     "psycopg2.connection": drivers.psycopg2_transaction,
-    "psycopg.Connection": drivers.psycopg_transaction,
+    "psycopg.Connection": psycopg.psycopg_transaction,
     "pymysql.Connection": drivers.pymysql_transaction,
     "sqlite3.Connection": drivers.sqlite3_transaction,
     "django.BaseDatabaseWrapper": django_transaction,
@@ -31,7 +32,7 @@ _SYNC: Dict[str, Begin] = {
     "sqlalchemy.scoped_session": alchemy.scoped_session_transaction,
 }
 _ASYNC: Dict[str, Begin] = {
-    "psycopg.AsyncConnection": drivers.psycopg_async_transaction,
+    "psycopg.AsyncConnection": psycopg.psycopg_async_transaction,
     "sqlalchemy.AsyncEngine": alchemy.async_engine_transaction,
     "sqlalchemy.AsyncConnection": alchemy.async_transaction,
     "sqlalchemy.AsyncSession": alchemy.async_transaction,

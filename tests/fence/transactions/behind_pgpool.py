@@ -112,3 +112,18 @@ class ClaimCases(Steps):
 class FencedCases(Steps):
     def test_fenced_work_reads_the_primary(self):
         self.assert_reads_the_primary(lambda keys: [["fenced", keys, ""]])
+
+    def test_refusals_commit_nothing_and_leave_the_connection_usable(self):
+        self.lock("b", name=self.name + "/b")
+        self.database.claim(self.name, self.token + 1000)
+        self.expect_loss("not_committed", "fenced", "a", "")
+        self.enter("b")
+        for statement in "ROLLBACK", "BEGIN":
+            self.player.ask("sql", statement)
+        self.insert(1)
+        self.expect("fence TRANSACTION_ENDED", "return")
+        self.enter("b")
+        self.insert(2)
+        self.expect("ok", "return")
+        self.pgpool.standby.wait_until(f"({OPEN_TRANSACTIONS}) = 0")
+        self.assert_payments(2)

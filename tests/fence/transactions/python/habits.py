@@ -130,6 +130,24 @@ async def a_cancel_during_a_statement_leaves_no_transaction_open(_, database, lo
     await other.close()
 
 
+@habit("psycopg-async")
+async def autocommit_commits_only_work_that_passes_both_checks(_, database, lock):
+    async with await type(database).connect(database.info.dsn, autocommit=True) as other:
+        notices = []
+        other.add_notice_handler(notices.append)
+        async with fenced(other, types.SimpleNamespace(name="pipelined", token=2)):
+            await other.execute("INSERT INTO payment VALUES (78)")
+        expect.assertEqual(notices, [])
+        with expect.assertRaises(LockLost):
+            async with fenced(other, types.SimpleNamespace(name="pipelined", token=1)):
+                expect.fail("the work ran")
+        with refused("TRANSACTION_ENDED", "ended early"):
+            async with fenced(other, lock):
+                for statement in "ROLLBACK", "BEGIN", "INSERT INTO payment VALUES (78)":
+                    await other.execute(statement)
+        expect.assertEqual((await other.execute("DELETE FROM payment WHERE amount = 78")).rowcount, 1)
+
+
 @habit("(psycopg2|pymysql|sqlite3)-autocommit")
 def writes_after_a_commit_are_undone_and_autocommit_returns(driver, database, lock):
     with expect.assertRaisesRegex(Exception, "commit"), fenced(database, lock):
