@@ -92,6 +92,8 @@ type fence struct {
 	// of its own. Only a probe of two statements detects that.
 	mayLeaveTransaction bool
 
+	pgConn pgConn // the connection under a transaction of pgx, or nil
+
 	bindsParameters bool // whether execute takes parameters
 	isMarkedByKit   bool // whether MySQL's kit has set the savepoint that marks the transaction
 }

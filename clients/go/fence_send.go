@@ -57,6 +57,8 @@ func (f *fence) joinPostgresql(ctx context.Context, claims []fenceClaim) error {
 	probes := []string{postgresqlProbe}
 	if f.mayLeaveTransaction {
 		probes = []string{probe, releaseProbe}
+	} else if f.pgConn != nil && f.pgConn.TxStatus() == 'T' {
+		probes = nil // The server's last answer has reported an open transaction.
 	}
 	for _, statement := range probes {
 		if err := f.execute(ctx, statement); err != nil {
@@ -110,6 +112,10 @@ func (f *fence) beforeWork(ctx context.Context) error {
 		if f.isMarkedByKit = !hasSQLCode(err, mysqlCannotCall); f.isMarkedByKit {
 			return err
 		}
+	} else if f.pgConn != nil {
+		return f.await(ctx, f.claims, func() error {
+			return executeTogether(ctx, f.pgConn, postgresqlClaims(f.claims, f.limit()), mark)
+		})
 	}
 	if err := f.sendClaims(ctx, f.claims); err != nil {
 		return err
@@ -212,10 +218,15 @@ func (f *fence) sendEach(ctx context.Context, claims []fenceClaim) (err error) {
 	return err
 }
 
-// send runs a statement that makes the claims. It logs a long wait, and translates the database's error.
+// send runs a statement that makes the claims.
 func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string, arguments ...any) error {
+	return f.await(ctx, claims, func() error { return f.execute(ctx, statement, arguments...) })
+}
+
+// await calls a function that makes the claims. It logs a long wait, and translates the database's error.
+func (f *fence) await(ctx context.Context, claims []fenceClaim, run func() error) error {
 	if len(claims) == 0 {
-		return f.execute(ctx, statement, arguments...)
+		return run()
 	}
 	isLimited := f.limit() != Forever
 	if !isLimited {
@@ -224,7 +235,7 @@ func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string,
 				describeClaims(claims), f.patience, blocker, f.store.remedy)
 		}).Stop()
 	}
-	err := f.execute(ctx, statement, arguments...)
+	err := run()
 	switch {
 	case hasSQLCode(err, f.store.stale):
 		return f.staleError(ctx, failedClaim(f.store, claims, err), err)

@@ -74,7 +74,7 @@ func FencedPgx[Tx PgxTx](ctx context.Context, db PgxDB[Tx], lock Grant, work fun
 }
 
 func (f *fence) usePgx(ctx context.Context, tx PgxTx) error {
-	f.execute, f.store = pgxExecutor(tx), postgresqlStore
+	f.execute, f.store, f.pgConn = pgxExecutor(tx), postgresqlStore, pgConnOf(tx)
 	switch level := f.transaction.Isolation; {
 	case f.execute == nil:
 		return invalidArgument("db", fmt.Sprintf("db began a transaction of type %T, which lacks pgx.Tx's Exec method", tx))
@@ -103,10 +103,7 @@ func hasPgxTransaction(db any) bool {
 	}
 	db = resultOr(reflect.ValueOf(db).MethodByName("Conn"), db)
 	db = resultOr(reflect.ValueOf(db).MethodByName("PgConn"), db)
-	connection, ok := db.(interface {
-		IsClosed() bool
-		TxStatus() byte
-	})
+	connection, ok := db.(pgConn)
 	return ok && !connection.IsClosed() && connection.TxStatus() != 'I'
 }
 

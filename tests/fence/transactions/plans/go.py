@@ -16,7 +16,7 @@ if os.environ.get("GO_FRAMEWORKS"):  # the player of tests/frameworks/go
     CLAIMING += [("pgx-pool", PG, []), ("pgx-simple", PG, []), ("sqlx", ALL, []), ("gorm", ALL, []),
                  ("gorm-prepared", PG + MY, [])]
     ROUND_TRIPS |= {
-        ("pgx-pool", "postgresql"): (3, 2), ("pgx-simple", "postgresql"): (3, 2), ("pgx-conn", "postgresql"): (3, 2),
+        ("pgx-pool", "postgresql"): (2, 1), ("pgx-simple", "postgresql"): (2, 1), ("pgx-conn", "postgresql"): (2, 1),
         ("pgx-stdlib", "postgresql"): (3, 2), ("sqlx", "postgresql"): (None, 2), ("sqlx", "mysql"): (None, 1),
         ("gorm", "postgresql"): (None, 2), ("gorm", "mysql"): (None, 1), ("gorm-prepared", "postgresql"): (None, 2),
     }
