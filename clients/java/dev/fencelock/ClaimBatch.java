@@ -31,9 +31,11 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
 
     /**
      * Sends the claims as the elements of an array, which PostgreSQL evaluates in order.
-     * Add no other statement to the text: Pgpool-II would miss the claim's write, and send later reads to a standby.
+     *
+     * @param script the text to send, with %s in place of the claims' statement. Add other statements only if the
+     *     driver splits the text: see {@link MarkedTransaction}.
      */
-    void sendToPostgresql(Fence.Executor executor, Past past) throws SQLException {
+    void sendToPostgresql(Fence.Executor executor, Past past, String script) throws SQLException {
         boolean binds = executor instanceof PreparingExecutor && claims.size() <= BOUND_CLAIMS_MAX;
         var calls = new ArrayList<String>();
         var values = new ArrayList<Object>();
@@ -54,10 +56,10 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
         }
         if (limit != null)
             calls.add("set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)");
-        String sql = "SELECT ARRAY[" + String.join(" IS NULL, ", calls) + " IS NULL]";
+        String sql = script.formatted("SELECT ARRAY[" + String.join(" IS NULL, ", calls) + " IS NULL]");
         try {
-            if (binds)
-                ((PreparingExecutor) executor).execute(sql, values.toArray());
+            if (executor instanceof PreparingExecutor preparing)
+                preparing.execute(sql, values.toArray());
             else
                 executor.execute(sql);
         } catch (SQLException | RuntimeException error) {

@@ -165,7 +165,7 @@ enum Dialect {
      */
     void send(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
         if (this == POSTGRESQL)
-            new ClaimBatch(claims, limit).sendToPostgresql(executor, past);
+            new ClaimBatch(claims, limit).sendToPostgresql(executor, past, "%s");
         else if (this != MYSQL || !sendTogetherToMysql(executor, claims, past, limit))
             sendEach(executor, claims, past, limit);
     }

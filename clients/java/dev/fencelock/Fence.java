@@ -325,7 +325,15 @@ public final class Fence {
     /** Checks the shared locks again, because in MySQL the first claim of a resource does not wait for readers. */
     private void finish(Dialect store, MarkedTransaction transaction) throws SQLException {
         List<Claim> shared = sharedClaims();
-        await(store, shared, Client.FOREVER, limit -> transaction.finish(shared, limit));
+        try {
+            await(store, shared, Client.FOREVER, limit -> transaction.finish(shared, limit));
+        } catch (LockLost | FenceException refusal) {
+            throw refusal; // Only a refusal proves that a COMMIT in the same text has not run.
+        } catch (SQLException | RuntimeException error) {
+            if (transaction.commitsWithCheck())
+                note(Commit.UNKNOWN);
+            throw error;
+        }
     }
 
     private void sendOn(Connection connection, Past past) throws SQLException {

@@ -6,6 +6,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
+import java.util.Set;
 
 /**
  * Sends the statements before and after the work of {@link Fence#run}. A savepoint marks the transaction. It disappears
@@ -18,10 +19,18 @@ final class MarkedTransaction {
     // The errors of MySQL's kit for a transaction that was already open, and for one that has ended.
     private static final List<String> MYSQL_ACTIVE = List.of("32009");
     private static final List<String> MYSQL_ENDED = List.of("32010");
+    /** Other connections may have a commit() that does more, or that refuses, as in a distributed transaction. */
+    private static final Set<String> COMMITTING_PLAINLY =
+        Set.of("org.postgresql.jdbc.PgConnection", "com.zaxxer.hikari.pool.HikariProxyConnection");
 
     private final Dialect store;
     private final Connection connection;
     private final PreparingExecutor executor;
+    /**
+     * PostgreSQL's driver sends each statement of a prepared text as a message of its own, in one round trip. Another
+     * driver may send the whole text. Pgpool-II would then miss the claim's write, and send later reads to a standby.
+     */
+    private final boolean splitsTexts;
     private boolean isOwn;
     private boolean isMarkedByKit;
 
@@ -30,6 +39,8 @@ final class MarkedTransaction {
         this.store = store;
         this.connection = connection;
         this.executor = new PreparingExecutor(connection);
+        this.splitsTexts =
+            store == Dialect.POSTGRESQL && "PostgreSQL JDBC Driver".equals(connection.getMetaData().getDriverName());
         // MySQL's kit checks this together with the claims. But that is too late if we turn auto-commit off first,
         // because turning it on again would commit the application's transaction.
         if (store != Dialect.MYSQL || connection.getAutoCommit())
@@ -41,18 +52,27 @@ final class MarkedTransaction {
         return isOwn;
     }
 
+    /** Returns whether {@link #finish} also commits. The driver's commit() then has nothing to send. */
+    boolean commitsWithCheck() {
+        return splitsTexts && COMMITTING_PLAINLY.contains(connection.getClass().getName());
+    }
+
     void begin(List<Claim> claims, Duration limit) throws SQLException {
-        if (store == Dialect.MYSQL && beginByKit(claims, limit))
-            return;
-        requireIdle();
-        send(claims, limit);
-        executor.execute(MARK);
+        if (splitsTexts) {
+            new ClaimBatch(claims, limit).sendToPostgresql(executor, Past.NOTHING, "%s; " + MARK);
+        } else if (store != Dialect.MYSQL || !beginByKit(claims, limit)) {
+            requireIdle();
+            send(claims, limit);
+            executor.execute(MARK);
+        }
     }
 
     /** Throws if the work has ended the transaction early, and checks the shared claims again. */
     void finish(List<Claim> shared, Duration limit) throws SQLException {
         try {
-            if (!isMarkedByKit)
+            if (splitsTexts)
+                finishInPostgresql(shared, limit);
+            else if (!isMarkedByKit)
                 executor.execute(store == Dialect.H2 ? H2Fence.REQUIRE_CLAIM : RELEASE_MARK);
             else if (shared.isEmpty()) // This needs no kit, so the work may have changed the database.
                 executor.execute(RELEASE_KIT_MARK);
@@ -64,7 +84,7 @@ final class MarkedTransaction {
                     + "committed, rolled back or caught a database error: later statements were not protected", error);
             throw error;
         }
-        if (!isMarkedByKit && !shared.isEmpty())
+        if (!splitsTexts && !isMarkedByKit && !shared.isEmpty())
             send(shared, limit);
     }
 
@@ -89,8 +109,16 @@ final class MarkedTransaction {
 
     private void send(List<Claim> claims, Duration limit) throws SQLException {
         if (store == Dialect.POSTGRESQL)
-            new ClaimBatch(claims, limit).sendToPostgresql(executor, Past.NOTHING);
+            store.send(executor, claims, Past.NOTHING, limit);
         else
             store.sendEach(executor, claims, Past.NOTHING, limit);
+    }
+
+    private void finishInPostgresql(List<Claim> shared, Duration limit) throws SQLException {
+        String commit = commitsWithCheck() ? "; COMMIT" : "";
+        if (shared.isEmpty())
+            executor.executePrepared(RELEASE_MARK + commit);
+        else
+            new ClaimBatch(shared, limit).sendToPostgresql(executor, Past.NOTHING, RELEASE_MARK + "; %s" + commit);
     }
 }

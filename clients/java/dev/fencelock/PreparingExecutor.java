@@ -13,6 +13,10 @@ record PreparingExecutor(Connection connection) implements Fence.Executor {
         Dialect.execute(connection, sql);
     }
 
+    void executePrepared(String sql) throws SQLException {
+        execute(sql, new Object[0]);
+    }
+
     void execute(String sql, Object... values) throws SQLException {
         try (var statement = connection.prepareStatement(sql)) {
             for (int i = 0; i < values.length; i++)

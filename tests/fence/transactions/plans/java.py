@@ -9,6 +9,6 @@ VALIDITY_QUESTIONS = ["is_valid", "has_time", "has_no_loss", "has_no_notice"]
 PLAIN = [("connection", PG + MY), ("source", PG)]
 CLAIMING = [("spring", ALL, []), ("source", ALL, []), ("prepared", PG + MY, [])]
 ROUND_TRIPS = {
-    ("autocommit", "postgresql"): (3, 1), ("manual", "postgresql"): (3, 1),
+    ("autocommit", "postgresql"): (1, 1), ("manual", "postgresql"): (1, 1),
     ("autocommit", "mysql"): (3, 1), ("manual", "mysql"): (2, 1),
 }
