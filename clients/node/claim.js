@@ -66,9 +66,9 @@ function transactionOf(manager) {
 }
 
 /** @param {Adapter} adapter @param {Fence} fence */
-function claimThroughAdapter({ dialect, execute, takesNoValues }, fence) {
+function claimThroughAdapter({ dialect, execute, takesNoValues, isKnownOpen }, fence) {
   const store = storeNamed(storeNameOf(dialect));
-  return drive(fence.join(store, { bindsValues: !takesNoValues }), (sql, values) => {
+  return drive(fence.join(store, { bindsValues: !takesNoValues, isKnownOpen }), (sql, values) => {
     const result = execute(sql, values);
     return store === SQLITE ? result : Promise.resolve(result).then(refuseReconnectingDriver);
   });

@@ -8,6 +8,7 @@ const { ignoreErrorEvents, isMysql2, isPg } = require("./fence-drivers");
  * @property {string} dialect The framework's name for its database.
  * @property {(sql: string, values: string[]) => unknown} execute Runs one statement, which has a `?` for each value.
  * @property {boolean} [takesNoValues]
+ * @property {boolean} [isKnownOpen] Whether the driver knows that its next statement runs in a transaction.
  */
 /**
  * @typedef {object} Framework
@@ -106,7 +107,9 @@ const FRAMEWORKS = {
     isPool: (object) => "totalCount" in object,
     adapt(connection) {
       ignoreErrorEvents(connection);
-      return withNativePlaceholders("postgresql", (sql, values) => connection.query(sql, values));
+      // The driver's status is current only while no statement is running. Old versions of pg do not report it.
+      const isKnownOpen = connection.readyForQuery && !connection.pipeline && connection.getTransactionStatus?.() === "T";
+      return { ...withNativePlaceholders("postgresql", (sql, values) => connection.query(sql, values)), isKnownOpen };
     },
   },
   mysql2: {

@@ -22,6 +22,7 @@ const { recordOf } = require("./work-record");
 /**
  * @typedef {object} Abilities What a driver can run, besides one statement without parameters.
  * @property {boolean} [bindsValues]
+ * @property {boolean} [isKnownOpen] Whether the driver knows that its next statement runs in a transaction.
  * @property {boolean} [mayLeaveTransaction] True for the application's own function, which might run each statement in a
  *     transaction of its own. Only a probe of two statements detects that.
  */
@@ -123,8 +124,8 @@ class Fence {
   }
 
   /** @param {Claim[]} claims @param {number} wait @param {Abilities} abilities @returns {Statements} */
-  *#joinPostgresql(claims, wait, { bindsValues, mayLeaveTransaction }) {
-    yield* whileOpen(POSTGRESQL, mayLeaveTransaction ? PROBE : [POSTGRESQL_PROBE], outside);
+  *#joinPostgresql(claims, wait, { bindsValues, mayLeaveTransaction, isKnownOpen }) {
+    if (!isKnownOpen) yield* whileOpen(POSTGRESQL, mayLeaveTransaction ? PROBE : [POSTGRESQL_PROBE], outside);
     const statement = (bindsValues ? sql.boundPostgresqlClaims : sql.postgresqlClaims)(claims, wait);
     yield* whileOpen(POSTGRESQL, this.#send(POSTGRESQL, claims, wait, statement), outside);
   }
