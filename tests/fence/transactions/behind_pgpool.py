@@ -118,9 +118,8 @@ class FencedCases(Steps):
         self.database.claim(self.name, self.token + 1000)
         self.expect_loss("not_committed", "fenced", "a", "")
         self.enter("b")
-        for statement in "ROLLBACK", "BEGIN":
-            self.player.ask("sql", statement)
-        self.insert(1)
+        for statement in "ROLLBACK", "BEGIN", "INSERT INTO payment VALUES (1)":
+            self.expect("ok|fence TRANSACTION_ENDED", "sql", statement)
         self.expect("fence TRANSACTION_ENDED", "return")
         self.enter("b")
         self.insert(2)
