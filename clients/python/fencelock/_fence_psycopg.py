@@ -12,11 +12,12 @@ from __future__ import annotations
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from importlib import import_module
-from typing import Any, AsyncIterator, Iterator, List
+from typing import Any, AsyncIterator, Callable, Iterator, List
 
 from ._fence import Fence, run_blocking
 from ._fence_connections import PQTRANS_INERROR, PQTRANS_INTRANS, is_in_pipeline
 from ._fence_drivers import is_busy, require_idle
+from ._fence_sending import Execute
 from ._fence_stores import POSTGRESQL
 
 
@@ -44,7 +45,7 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
             connection.execute(check, prepare=False)
             block.close()
 
-    execute = partial(psycopg_execute, connection)
+    execute: Callable[[str], None] = partial(psycopg_execute, connection)
     errors: List[BaseException] = []
     require_idle(connection)
     pipelines = _can_pipeline(connection)
@@ -84,7 +85,7 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
                 await connection.execute(check, prepare=False)
                 await block.aclose()
 
-    execute = partial(psycopg_execute_async, connection)
+    execute: Execute = partial(psycopg_execute_async, connection)
     errors: List[BaseException] = []
     require_idle(connection)
     pipelines = _can_pipeline(connection)
