@@ -12,6 +12,7 @@ from __future__ import annotations
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from importlib import import_module
+from selectors import EVENT_READ, DefaultSelector
 from typing import Any, AsyncIterator, Callable, Iterator, List
 
 from ._fence import Fence, run_blocking
@@ -48,7 +49,8 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     execute: Callable[[str], None] = partial(psycopg_execute, connection)
     errors: List[BaseException] = []
     require_idle(connection)
-    pipelines = _can_pipeline(connection)
+    began_in_pipeline = is_in_pipeline(connection)
+    pipelines = _has_pipelines() and not began_in_pipeline
     try:
         with ExitStack() as block:  # Inside its transaction block, psycopg forbids commit().
             if pipelines and connection.autocommit:
@@ -57,7 +59,7 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
                 block.enter_context(connection.transaction())
                 run_blocking(partial(fence.before_work, POSTGRESQL), execute)
             yield connection
-            pipelines &= connection.info.transaction_status == PQTRANS_INTRANS
+            pipelines = pipelines and _can_send_with_commit(connection)
             run_blocking(partial(fence.after_work, POSTGRESQL), commit if pipelines else execute)
             if errors:
                 raise errors.pop()
@@ -67,7 +69,7 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
                 with suppress(connection.Error):
                     connection.rollback()
         finally:
-            if is_busy(connection):  # The transaction is still open, so the rollback has failed.
+            if _is_spoiled(connection, began_in_pipeline):
                 connection.close()
         raise
 
@@ -88,7 +90,8 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
     execute: Execute = partial(psycopg_execute_async, connection)
     errors: List[BaseException] = []
     require_idle(connection)
-    pipelines = _can_pipeline(connection)
+    began_in_pipeline = is_in_pipeline(connection)
+    pipelines = _has_pipelines() and not began_in_pipeline
     try:
         async with AsyncExitStack() as block:
             if pipelines and connection.autocommit:
@@ -97,7 +100,7 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
                 await block.enter_async_context(connection.transaction())
                 await fence.before_work(POSTGRESQL, execute)
             yield connection
-            pipelines &= connection.info.transaction_status == PQTRANS_INTRANS
+            pipelines = pipelines and _can_send_with_commit(connection)
             await fence.after_work(POSTGRESQL, commit if pipelines else execute)
             if errors:
                 raise errors.pop()
@@ -107,14 +110,32 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
                 with suppress(connection.Error):
                     await connection.rollback()
         finally:
-            if is_busy(connection):  # psycopg 3.1.7 cannot roll back if the task was cancelled during a statement
+            if _is_spoiled(connection, began_in_pipeline):
                 await connection.close()
         raise
 
 
-def _can_pipeline(connection: Any) -> bool:
+def _has_pipelines() -> bool:
     pipeline = getattr(import_module("psycopg"), "Pipeline", None)
-    return pipeline is not None and pipeline.is_supported() and not is_in_pipeline(connection)
+    return pipeline is not None and pipeline.is_supported()
+
+
+def _is_spoiled(connection: Any, began_in_pipeline: bool) -> bool:
+    """A cancellation can keep psycopg from rolling back, or from leaving the fence's pipeline. Later writes on that
+    connection would seem to succeed, and never be committed.
+    """
+    return is_busy(connection) or (is_in_pipeline(connection) and not began_in_pipeline)
+
+
+def _can_send_with_commit(connection: Any) -> bool:
+    """Unread input may be the server's reason for ending the session, such as a timeout. A pipeline would lose it, and
+    the outcome would count as unknown.
+    """
+    if connection.info.transaction_status != PQTRANS_INTRANS:
+        return False
+    with DefaultSelector() as selector:
+        selector.register(connection.fileno(), EVENT_READ)
+        return not selector.select(0)
 
 
 @contextmanager

@@ -131,6 +131,16 @@ async def a_cancel_during_a_statement_leaves_no_transaction_open(_, database, lo
 
 
 @habit("psycopg-async")
+async def a_cancel_at_the_start_leaves_no_pipeline_open(_, database, lock):
+    other = await type(database).connect(database.info.dsn, autocommit=True)
+    with expect.assertRaises(asyncio.TimeoutError):
+        async with asyncio.timeout(0), fenced(other, lock):
+            await other.execute("SELECT pg_sleep(1)")
+    expect.assertTrue(other.closed or not other.pgconn.pipeline_status)
+    await other.close()
+
+
+@habit("psycopg-async")
 async def autocommit_commits_only_work_that_passes_both_checks(_, database, lock):
     async with await type(database).connect(database.info.dsn, autocommit=True) as other:
         notices = []

@@ -74,6 +74,13 @@ def an_ended_transaction_is_retryable_and_no_driver_continues_it(driver, _, lock
         expect_recovery_without_payment(driver, lock)
 
 
+@habit("psycopg(-autocommit)?")
+def a_timeout_before_the_commit_keeps_the_error_of_the_server(driver, _, lock):
+    victim = drivers.connect(driver.name, *driver.where)
+    with expect.assertRaises(psycopg.errors.IdleInTransactionSessionTimeout), fenced(victim, lock) as handle:
+        end_transaction(victim, handle)
+
+
 @habit("django|sqlalchemy-(session|async)")
 def after_a_claim_the_framework_reconnects_only_for_the_next_attempt(driver, database, lock):
     def attempt(then):
