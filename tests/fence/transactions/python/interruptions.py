@@ -77,7 +77,7 @@ def an_ended_transaction_is_retryable_and_no_driver_continues_it(driver, _, lock
 @habit("psycopg(-autocommit)?")
 def a_timeout_before_the_commit_keeps_the_error_of_the_server(driver, _, lock):
     victim = drivers.connect(driver.name, *driver.where)
-    with expect.assertRaises(psycopg.errors.IdleInTransactionSessionTimeout), fenced(victim, lock) as handle:
+    with expect.assertRaisesRegex(psycopg.Error, "idle-in-transaction timeout"), fenced(victim, lock) as handle:
         end_transaction(victim, handle)
 
 
