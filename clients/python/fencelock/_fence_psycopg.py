@@ -3,13 +3,14 @@
 A pipeline sends the claims with BEGIN, and another one sends the last check with COMMIT. Each statement is a message of
 its own, as Pgpool-II requires. After an error, PostgreSQL skips the rest of a pipeline. The work runs between the two.
 Without autocommit, psycopg always waits for the answer to its BEGIN, so only the second pipeline is used.
+Asynchronous connections use no pipeline, because psycopg 3.1.7 can hang or lose a task's cancellation in one.
 
 psycopg must not prepare the fence's statements, because behind a connection pooler the next transaction may run in a
 different server session.
 """
 from __future__ import annotations
 
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from importlib import import_module
 from selectors import EVENT_READ, DefaultSelector
@@ -76,42 +77,16 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
 
 @asynccontextmanager
 async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncIterator[Any]:
-    async def begin(claims: str) -> None:
-        async with connection.pipeline():
-            await block.enter_async_context(import_module("psycopg").AsyncTransaction(connection))
-            await connection.execute(claims, prepare=False)
-
-    async def commit(check: str) -> None:
-        with _deferring_error_of_commit(connection, errors):
-            async with connection.pipeline():
-                await connection.execute(check, prepare=False)
-                await block.aclose()
-
     execute: Execute = partial(psycopg_execute_async, connection)
-    errors: List[BaseException] = []
     require_idle(connection)
-    began_in_pipeline = is_in_pipeline(connection)
-    pipelines = _has_pipelines() and not began_in_pipeline
     try:
-        async with AsyncExitStack() as block:
-            if pipelines and connection.autocommit:
-                await fence.begin_postgresql(begin)
-            else:
-                await block.enter_async_context(connection.transaction())
-                await fence.before_work(POSTGRESQL, execute)
+        async with connection.transaction():
+            await fence.before_work(POSTGRESQL, execute)
             yield connection
-            pipelines = pipelines and _can_send_with_commit(connection)
-            await fence.after_work(POSTGRESQL, commit if pipelines else execute)
-            if errors:
-                raise errors.pop()
+            await fence.after_work(POSTGRESQL, execute)
     except BaseException:
-        try:
-            if connection.info.transaction_status == PQTRANS_INERROR:
-                with suppress(connection.Error):
-                    await connection.rollback()
-        finally:
-            if _is_spoiled(connection, began_in_pipeline):
-                await connection.close()
+        if is_busy(connection):  # psycopg 3.1.7 cannot roll back if the task was cancelled during a statement
+            await connection.close()
         raise
 
 
@@ -121,7 +96,7 @@ def _has_pipelines() -> bool:
 
 
 def _is_spoiled(connection: Any, began_in_pipeline: bool) -> bool:
-    """A cancellation can keep psycopg from rolling back, or from leaving the fence's pipeline. Later writes on that
+    """An interruption can keep psycopg from rolling back, or from leaving the fence's pipeline. Later writes on that
     connection would seem to succeed, and never be committed.
     """
     return is_busy(connection) or (is_in_pipeline(connection) and not began_in_pipeline)

@@ -41,7 +41,7 @@ CLAIMING = [
 ]
 ROUND_TRIPS = {
     ("psycopg-autocommit", "postgresql"): (0, 1), ("psycopg", "postgresql"): (1, 1),
-    ("psycopg-async", "postgresql"): (1, 1),
+    ("psycopg-async", "postgresql"): (2, 1),
     ("psycopg2-autocommit", "postgresql"): (2, 1), ("psycopg2", "postgresql"): (2, 1),
     ("pymysql-autocommit", "mysql"): (2, 1), ("pymysql", "mysql"): (2, 1),
     ("django", "postgresql"): (2, 1), ("django", "mysql"): (2, 1),

@@ -141,6 +141,17 @@ async def a_cancel_at_the_start_leaves_no_pipeline_open(_, database, lock):
 
 
 @habit("psycopg-async")
+async def a_timeout_interrupts_a_blocked_claim(_, database, lock):
+    other = await type(database).connect(database.info.dsn, autocommit=True)
+    async with fenced(database, lock):
+        with expect.assertRaises(asyncio.TimeoutError):
+            async with asyncio.timeout(0.05), fenced(other, types.SimpleNamespace(name=lock.name, token=lock.token)):
+                expect.fail("the work ran")
+        await database.execute("SELECT 1")
+    await other.close()
+
+
+@habit("psycopg-async")
 async def autocommit_commits_only_work_that_passes_both_checks(_, database, lock):
     async with await type(database).connect(database.info.dsn, autocommit=True) as other:
         notices = []
