@@ -75,10 +75,12 @@ def an_ended_transaction_is_retryable_and_no_driver_continues_it(driver, _, lock
 
 
 @habit("psycopg(-autocommit)?")
-def a_timeout_before_the_commit_keeps_the_error_of_the_server(driver, _, lock):
+def a_session_that_ends_before_the_commit_keeps_the_error_of_the_server(driver, _, lock):
     victim = drivers.connect(driver.name, *driver.where)
-    with expect.assertRaisesRegex(psycopg.Error, "idle-in-transaction timeout"), fenced(victim, lock) as handle:
-        end_transaction(victim, handle)
+    with contextlib.closing(drivers.connect("psycopg2-autocommit", *driver.where)) as admin:
+        with expect.assertRaisesRegex(psycopg.Error, "administrator command"), fenced(victim, lock) as handle:
+            process = number(victim, handle, "SELECT pg_backend_pid()")
+            expect.assertTrue(number(admin, admin.database, f"SELECT pg_terminate_backend({process}, 60000)"))
 
 
 @habit("django|sqlalchemy-(session|async)")
