@@ -70,6 +70,7 @@ static struct fl_restore describe_node(const struct fl_options *o, const char *b
         .peers = o->peers,
         .n_peers = o->n_peers,
         .access = o->restored_access,
+        .needs_document = o->has_cluster_rules,
         .token_floor = o->min_token,
         .now_ms = fl_wall_ms(),
         .old_ttl = o->old_ttl,

@@ -57,6 +57,14 @@ static int use_file(const char *path, struct fl_restore_source *source, char *wh
     return FL_OK;
 }
 
+static int refuse_without_document(char *why)
+{
+    snprintf(why, WHY_BYTES,
+             "this data has no access document, so with \"rules = cluster\" the new cluster would "
+             "accept no secret; nothing was changed. Pass --access FILE with a document");
+    return FL_E_INVALID;
+}
+
 int fl_restore_access(const struct fl_restore *restore, struct fl_restore_source *source, char *why)
 {
     bool has_document = fl_machine_access(source->machine) != NULL;
@@ -71,7 +79,7 @@ int fl_restore_access(const struct fl_restore *restore, struct fl_restore_source
         return FL_E_INVALID;
     }
     if (restore->access == NULL || strcmp(restore->access, "backup") == 0)
-        return FL_OK;
+        return has_document || !restore->needs_document ? FL_OK : refuse_without_document(why);
     if (strcmp(restore->access, "no-secrets") != 0)
         return use_file(restore->access, source, why);
     if (!has_document) {

@@ -22,6 +22,7 @@ struct fl_restore {
     const struct fl_member_peer *peers; /* the --peer options */
     unsigned n_peers;
     const char *access;   /* --access; NULL: not given */
+    bool needs_document;  /* the node has `rules = cluster` */
     uint64_t token_floor; /* --min-token; 0: none */
     uint64_t now_ms;      /* wall clock */
     struct fl_old_ttl old_ttl;

@@ -166,6 +166,9 @@ class Restore(Secured):
             old.tool("backup", self.dir / "saved")
         (self.dir / "today").write_text(f"serial 5\nops all *\nops sha256:{hash_of('ops')}\n")
         self.assertIn("no access document", self.restore("saved", "--access=no-secrets", code=1))
+        for choice in [], ["--access=backup"]:
+            self.assertIn("would accept no secret", self.restore("saved", "--rules=cluster", *choice, code=1))
+        self.assertEqual(self.restore("saved", "--rules=cluster", "--access=today"), {"ops"})
         self.assertEqual(self.restore("saved", "--access=today"), {"ops"})
 
     def test_a_document_without_secrets_needs_the_decision_too(self):
