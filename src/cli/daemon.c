@@ -21,15 +21,14 @@ static size_t count_arguments(const char *const *list)
     return n;
 }
 
-static pid_t start_daemon(const char *const *first, const char *const *rest, int output,
-                          char **environment)
+static pid_t start_program(const char *program, const char *const *first, const char *const *rest,
+                           int output, char **environment)
 {
     size_t n_first = count_arguments(first), n_rest = count_arguments(rest);
-    char program[PATH_MAX], **argv = fl_xcalloc(n_first + n_rest + 2, sizeof *argv);
+    char **argv = fl_xcalloc(n_first + n_rest + 2, sizeof *argv);
     pid_t child;
 
-    cli_find_daemon(program);
-    argv[0] = program;
+    argv[0] = (char *)(uintptr_t)program;
     for (size_t i = 0; i < n_first + n_rest; i++)
         argv[1 + i] = (char *)(uintptr_t)(i < n_first ? first[i] : rest[i - n_first]);
     fl_output_flush();
@@ -40,11 +39,25 @@ static pid_t start_daemon(const char *const *first, const char *const *rest, int
         execvpe(program, argv, environment);
     }
     if (child <= 0)
-        cli_error("cannot run fencelockd: %s", strerror(errno));
+        cli_error("cannot run %s: %s", basename(program), strerror(errno));
     if (child == 0)
         _exit(CLI_EXIT_NO_COMMAND);
     free(argv);
     return child;
+}
+
+static pid_t start_daemon(const char *const *first, const char *const *rest, int output,
+                          char **environment)
+{
+    char program[PATH_MAX];
+
+    cli_find_daemon(program);
+    return start_program(program, first, rest, output, environment);
+}
+
+pid_t cli_self_start(const char *const *first, const char *const *rest, int output)
+{
+    return start_program("/proc/self/exe", first, rest, output, environ);
 }
 
 pid_t cli_daemon_start(const char *const *first, const char *const *rest, int output)

@@ -12,6 +12,9 @@
  * after printing an error. */
 pid_t cli_daemon_start(const char *const *first, const char *const *rest, int output);
 
+/* Like cli_daemon_start(), but starts another process of the CLI itself. */
+pid_t cli_self_start(const char *const *first, const char *const *rest, int output);
+
 /* Runs fencelockd with the arguments in `first` and `rest`, and waits for it to exit. Its standard
  * output is appended to `output` with a terminating zero byte, or printed if `output` is NULL.
  * Returns the exit code as a shell would, so CLI_EXIT_NOT_EXECUTABLE or higher means that

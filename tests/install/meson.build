@@ -40,6 +40,11 @@ test('kubernetes', python,
     depends: [fencelock_tool, fencelockd, fencelockd_previous],
     suite: ['install', 'long'], protocol: 'exitcode', timeout: 6000,
     is_parallel: false) # with a sixth of a core, Helm and the API server stall the nodes
+test('kubernetes_access', python,
+    args: [files('kubernetes/access.py')],
+    env: rig_environment,
+    depends: [fencelock_tool, fencelockd],
+    suite: ['install', 'long'], protocol: 'exitcode', timeout: 3000)
 test('kubernetes_failures', python,
     args: [files('kubernetes/failures.py')],
     env: rig_environment,

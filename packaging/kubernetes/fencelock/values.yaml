@@ -76,7 +76,10 @@ tls:
   secret: "" # with ca.crt, tls.crt and tls.key
   issuer: {} # of cert-manager: {name: NAME, kind: ClusterIssuer}
 
-# A Secret with the files "rules" and "credentials". Without it, any client has full access.
+# "cluster": the cluster stores its teams, and the nodes' certificate is the first administrator.
+# Needs tls. Without this value or accessSecret, any client has full access.
+access: ""
+# For a cluster without an access document: a Secret with the files "rules" and "credentials".
 accessSecret: ""
 # A file in that Secret with a credential that has the right "admin", for the chart's Jobs. Without
 # it, they use the certificate of the nodes.
@@ -88,8 +91,8 @@ redisSecret:
   passwordKey: redis-password
   sentinelPasswordKey: "" # if the Sentinels have a password
 
-# A ServiceMonitor and a PrometheusRule for the Prometheus operator. With accessSecret, that Secret
-# has the file "prometheus", too: the credential of Prometheus.
+# A ServiceMonitor and a PrometheusRule for the Prometheus operator. The credential of Prometheus is
+# the file "prometheus" in the Secret RELEASE-prometheus, or in accessSecret if that is set.
 serviceMonitor: false
 
 backup:
@@ -102,7 +105,7 @@ backup:
 restore:
   cluster: "" # the ID of the cluster to replace. Once that is done, the value has no effect.
   file: "" # in the volume of the backups. Empty: the newest of that cluster.
-  options: [] # of `fencelock restore`, such as [--leases-ended, --old-ttl=1m]
+  options: [] # of `fencelock restore`, such as [--leases-ended, --old-ttl=1m, --access=no-secrets]
 
 # More options of fencelockd: docs/reference/configuration.md.
 config:

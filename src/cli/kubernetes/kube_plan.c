@@ -105,8 +105,23 @@ static bool switches_tls(const struct kube_state *s, const struct kube_pod *pod)
 
 static bool would_lose_security(const struct kube_state *s, const struct kube_pod *pod)
 {
+    /* The operator must be able to undo a `rules = cluster` that has locked everybody out. */
+    bool has_rules = pod->has_rules && !(pod->needs_document && s->document == KUBE_NO_DOCUMENT);
+
     return pod->phase == KUBE_READY &&
-           ((pod->has_tls && !s->wants_tls) || (pod->has_rules && !s->wants_rules));
+           ((pod->has_tls && !s->wants_tls) || (has_rules && !s->wants_rules));
+}
+
+static bool runs_without_document(const struct kube_state *s, const struct kube_pod *pod)
+{
+    (void)s;
+    return pod->phase != KUBE_ABSENT && !pod->needs_document;
+}
+
+static bool has_leader(const struct kube_state *s, const struct kube_pod *pod)
+{
+    (void)s;
+    return pod->has_leader;
 }
 
 static bool is_member(const struct kube_state *s, const struct kube_pod *pod)
@@ -286,14 +301,33 @@ static const char *trouble_of(const struct kube_state *s, unsigned node)
 static struct kube_step refuse_less_security(const struct kube_state *s)
 {
     if (s->wants_tls || !s->pods[highest(those(s, would_lose_security))].has_tls)
-        return step_of(
-            KUBE_REFUSE, 0,
-            "this change removes accessSecret, so the cluster would reject every credential while "
-            "its access rules still apply. Did you forget to pass your Helm values?" UNCHANGED);
+        return step_of(KUBE_REFUSE, 0,
+                       "this change removes accessSecret or \"access: cluster\", but the cluster's "
+                       "access rules "
+                       "would still apply. Did you forget to pass your Helm values?" UNCHANGED);
     return step_of(
         KUBE_REFUSE, 0,
         "this change turns off TLS, which would cause an outage. Did you forget to pass your Helm "
         "values? If you do want to turn TLS off, delete the StatefulSet first" UNCHANGED);
+}
+
+/* Returns whether the change would lock out the clients of an existing cluster (KP12). If all pods
+ * have the setting already, only a leader can tell that the document is missing. */
+static bool lacks_document(const struct kube_state *s)
+{
+    return s->wants_document && s->document == KUBE_NO_DOCUMENT && s->cluster_id[0] != '\0' &&
+           !s->is_restoring &&
+           (s->replicas == 0 || those(s, runs_without_document) != 0 || those(s, has_leader) != 0);
+}
+
+static struct kube_step refuse_without_document(const struct kube_state *s)
+{
+    return step_of(
+        KUBE_REFUSE, 0,
+        "\"access: cluster\" would lock out the clients of cluster %s, in which no access "
+        "document was found. Keep the earlier values until the nodes run this release "
+        "with TLS, and you have run \"fencelock access import\"" UNCHANGED,
+        s->cluster_id);
 }
 
 static struct kube_step refuse_without_rights(const struct kube_state *s)
@@ -383,12 +417,14 @@ struct kube_step kube_plan_before(const struct kube_state *s)
     if (s->unreadable_level != 0 && !s->is_restoring)
         return refuse_old_image(s);
     if (s->replicas == 0)
-        return done;
+        return lacks_document(s) ? refuse_without_document(s) : done;
     /* If no node serves, continue: the same deployment may still create the Secret. */
     if (is_serving && s->missing_file != NULL)
         return refuse_missing_file(s);
     if (those(s, would_lose_security) != 0)
         return refuse_less_security(s);
+    if (lacks_document(s))
+        return refuse_without_document(s);
     /* The remaining checks protect the majority, which a restore gives up anyway. */
     if (s->is_restoring)
         return done;
@@ -634,6 +670,8 @@ struct kube_step kube_plan_after(const struct kube_state *s)
         return refuse_old_image(s);
     if (those(s, would_lose_security) != 0)
         return refuse_less_security(s);
+    if (lacks_document(s))
+        return refuse_without_document(s);
     if (those(s, switches_tls) != 0)
         return step_of(KUBE_RESTART, those(s, switches_tls),
                        "nodes with and without TLS cannot work together, so all nodes restart at "
@@ -648,6 +686,9 @@ struct kube_step kube_plan_after(const struct kube_state *s)
     if (s->cluster_id[0] != '\0' && !s->is_restoring && s->members == KUBE_NO_LEADER &&
         is_majority(s, empty))
         return s->is_forming ? await_formation(s, highest(empty)) : refuse_second_cluster(s);
+    if (s->wants_document && s->document == KUBE_DOCUMENT_PENDING && !s->is_restoring &&
+        those(s, has_leader) != 0)
+        return step_of(KUBE_FORM, wanted_nodes(s), "creating the access document");
     /* New nodes join before outdated nodes restart, because their pods are not ready until then,
      * and the disruption budget allows no eviction meanwhile. */
     if (those(s, is_outdated) != 0 && !s->is_restoring && those(s, is_outsider) == 0)

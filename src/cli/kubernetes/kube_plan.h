@@ -21,7 +21,9 @@
  * KP9  A new cluster forms only on nodes that are spread evenly over the zones.
  * KP10 No node gets an image that cannot read the format level in use, except for a restore.
  * KP11 A working voter restarts only when the clients of the previous restart have had time to
- *      reconnect. Their handshakes may still be queued at this voter. */
+ *      reconnect. Their handshakes may still be queued at this voter.
+ * KP12 The chart creates an access document only for a cluster that it has formed for one. Any
+ *      other cluster gets `rules = cluster` only once it has a document. */
 #ifndef FL_CLI_KUBERNETES_KUBE_PLAN_H
 #define FL_CLI_KUBERNETES_KUBE_PLAN_H
 
@@ -62,7 +64,9 @@ struct kube_pod {
     enum { KUBE_SILENT, KUBE_EMPTY, KUBE_HAS_DATA } directory;
     enum kube_role role;
     bool has_tls, has_rules;
-    bool has_leader; /* The node reports on its peer port that it has a leader. */
+    bool needs_document; /* The node runs with `rules = cluster`. */
+    bool has_leader;     /* The node reports on its peer port that it has a leader. */
+    bool has_document;   /* The node reports there that it has an access document. */
     /* The pod's zone. It is empty if unknown, and is not looked up once the release has a
      * cluster. */
     char zone[64];
@@ -79,7 +83,7 @@ enum kube_unused_zone { KUBE_UNUSED_ZONE_UNKNOWN, KUBE_UNUSED_ZONE_NONE, KUBE_UN
 struct kube_state {
     /* The settings that the Helm change asks for. */
     unsigned nodes;
-    bool wants_tls, wants_rules;
+    bool wants_tls, wants_rules, wants_document;
     /* A file that the nodes need but their Secrets lack, or NULL if none is missing.
      * `missing_value` is the chart's value that requires the file. */
     const char *missing_file, *missing_value;
@@ -99,6 +103,11 @@ struct kube_state {
      * cluster. */
     char cluster_id[KUBE_ID_BYTES], emptied_id[KUBE_ID_BYTES];
     bool is_forming; /* A Job has begun to form the cluster, and no Job has seen a leader yet. */
+    enum {
+        KUBE_NO_DOCUMENT,      /* No Job has seen an access document in this cluster. */
+        KUBE_DOCUMENT_PENDING, /* The same, but a Job has formed the cluster to have one. */
+        KUBE_HAS_DOCUMENT,
+    } document;
     enum {
         KUBE_NO_LEADER,      /* There is no leader, or the Job cannot reach it. */
         KUBE_MEMBERS_HIDDEN, /* The Job lacks the right or the credentials to list the members. */
@@ -138,8 +147,8 @@ struct kube_step {
         KUBE_DONE,
         KUBE_WAIT,
         KUBE_REFUSE,
-        KUBE_SCOUT, /* Start the scout pod, to find out whether a zone is unused. */
-        KUBE_FORM,
+        KUBE_SCOUT,   /* Start the scout pod, to find out whether a zone is unused. */
+        KUBE_FORM,    /* Run `fencelock init`, which also creates any access document. */
         KUBE_EVICT,   /* Restart the pod, if the disruption budget allows it. */
         KUBE_RESTART, /* Restart the pod, regardless of the disruption budget. */
         /* Mark the pod as updated without restarting it. Only its --peer options differ, and a node

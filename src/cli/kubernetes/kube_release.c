@@ -11,8 +11,9 @@
 
 #define SET_TEXT(field, ...) snprintf(field, sizeof(field), __VA_ARGS__)
 
-#define TLS_OPTION   FL_STR("--tls-cert=")
-#define RULES_OPTION FL_STR("--rules=")
+#define TLS_OPTION      FL_STR("--tls-cert=")
+#define RULES_OPTION    FL_STR("--rules=")
+#define DOCUMENT_OPTION FL_STR("--rules=cluster")
 
 const char *kube_release_address(const struct kube_release *r, unsigned node, char *out)
 {
@@ -233,6 +234,7 @@ static bool read_pod(struct kube_release *r, unsigned node)
         .phase = phase_of(pod),
         .has_tls = has_option(pod, TLS_OPTION),
         .has_rules = has_option(pod, RULES_OPTION),
+        .needs_document = has_option(pod, DOCUMENT_OPTION),
         .has_order = strcmp(kube_text(r->record, key), r->order) == 0,
     };
     explain_pod(view, pod, r->name);
@@ -301,6 +303,10 @@ static const char *read_probed(struct kube_release *r, char *line)
         SET_TEXT(s->members_why, "%s", line);
         return NULL;
     }
+    if (strcmp(finding, "document") == 0) {
+        s->pods[node].has_document = true;
+        return NULL;
+    }
     if (strcmp(finding, "unreadable") == 0) {
         /* Ignore the format level of a node that belongs to a replaced cluster. */
         if (strcmp(s->pods[node].cluster_id, s->cluster_id) == 0)
@@ -363,6 +369,15 @@ static void read_member(struct kube_release *r, const struct fl_member_status *m
     kube_state_add_member(&r->state, row);
 }
 
+/* Returns whether a node has a leader, but admits no client for lack of an access document. */
+static bool awaits_document(const struct kube_state *s)
+{
+    for (const struct kube_pod *pod = s->pods + 1; pod <= s->pods + KUBE_NODES_MAX; pod++)
+        if (pod->has_leader && pod->needs_document && !pod->has_document)
+            return true;
+    return false;
+}
+
 static void ask_for_members(struct kube_release *r, const char *ip)
 {
     struct fl_cluster_status *status = NULL;
@@ -376,7 +391,8 @@ static void ask_for_members(struct kube_release *r, const char *ip)
         code = fl_cluster_status(r->client, true, &status, &error);
     if (code < 0) {
         SET_TEXT(s->members_why, "%s", error.message);
-        if (code == FL_E_DENIED || code == FL_E_CREDENTIAL || code == FL_E_TLS)
+        if (code == FL_E_DENIED || code == FL_E_CREDENTIAL || code == FL_E_TLS ||
+            awaits_document(s))
             s->members = KUBE_MEMBERS_HIDDEN;
         return;
     }
@@ -451,6 +467,27 @@ static bool record_formation(struct kube_release *r)
            kube_release_record(r, json_pack("{s:n}", "forming"));
 }
 
+/* A cluster never loses its document, so the record can answer while the nodes are down. A document
+ * is no longer pending once a node serves without `rules = cluster`, because clients may use it. */
+static bool record_document(struct kube_release *r)
+{
+    const char *recorded = kube_text(r->record, "data/document"), *value = "";
+    struct kube_state *s = &r->state;
+    bool is_pending = strcmp(recorded, KUBE_PENDING) == 0;
+    bool exists = recorded[0] != '\0' && strcmp(recorded, s->cluster_id) == 0;
+
+    for (const struct kube_pod *pod = s->pods + 1; pod <= s->pods + KUBE_NODES_MAX; pod++) {
+        exists = exists || (pod->has_document && strcmp(pod->cluster_id, s->cluster_id) == 0);
+        is_pending = is_pending && (pod->phase != KUBE_READY || pod->needs_document);
+    }
+    if (exists || is_pending) {
+        s->document = exists ? KUBE_HAS_DOCUMENT : KUBE_DOCUMENT_PENDING;
+        value = exists ? s->cluster_id : KUBE_PENDING;
+    }
+    return strcmp(value, recorded) == 0 ||
+           kube_release_record(r, json_pack("{s:s?}", "document", value[0] != '\0' ? value : NULL));
+}
+
 static void forget_objects(struct kube_release *r)
 {
     json_decref(r->stateful_set);
@@ -476,6 +513,7 @@ bool kube_release_read(struct kube_release *r)
         .nodes = s->nodes,
         .wants_tls = wants_option(r, TLS_OPTION),
         .wants_rules = wants_option(r, RULES_OPTION),
+        .wants_document = wants_option(r, DOCUMENT_OPTION),
         .is_restoring = s->is_restoring,
         .has_other_template =
             !fl_str_equal(fl_str_from(revision_of(kube_get(r->stateful_set, "spec/template"))),
@@ -498,7 +536,7 @@ bool kube_release_read(struct kube_release *r)
      * from the same EndpointSlices, so the slices already list those nodes. */
     if (r->checks_zones && s->cluster_id[0] == '\0' && !kube_zones_read(&r->api, r->name, s))
         return false;
-    return record_cluster(r) && record_formation(r);
+    return record_cluster(r) && record_formation(r) && record_document(r);
 }
 
 void kube_release_deinit(struct kube_release *r)

@@ -1,9 +1,9 @@
 /* An installation of the Helm chart, as its Jobs see it.
  *
  * Its *record* is the ConfigMap NAME-cluster. The Jobs create it, so no manifest overwrites it, and
- * it outlasts the volumes. It has the ID of the cluster, whether that cluster is still forming, the
- * IDs of the clusters that a restore is replacing or has replaced, and the orders to set a node's
- * directory aside (cli/kubernetes/kube_volumes.h).
+ * it outlasts the volumes. It has the ID of the cluster, whether that cluster is still forming,
+ * whether it has an access document, the IDs of the clusters that a restore is replacing or has
+ * replaced, and the orders to set a node's directory aside (cli/kubernetes/kube_volumes.h).
  */
 #ifndef FL_CLI_KUBERNETES_KUBE_RELEASE_H
 #define FL_CLI_KUBERNETES_KUBE_RELEASE_H
@@ -13,6 +13,9 @@
 #include "cli/kubernetes/kube_plan.h"
 
 #define KUBE_ORDER_KEY "SET_ASIDE_%u"
+/* The record's key "document" has this value until the document exists. It then has the ID of the
+ * cluster. */
+#define KUBE_PENDING "pending"
 
 struct kube_release {
     /* The caller sets this group of fields, and keeps the strings alive. */

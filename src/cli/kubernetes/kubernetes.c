@@ -1,7 +1,6 @@
 /* `fencelock kubernetes`, the command that the pods of the Helm chart run.
  * cli/kubernetes/kube_plan.h decides on the steps, and this file carries them out. */
 #include <fcntl.h>
-#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <signal.h>
 #include <stdio.h>
@@ -13,10 +12,13 @@
 #include "base/clock.h"
 #include "base/endpoint.h"
 #include "base/error.h"
+#include "base/file.h"
 #include "cli/cluster/backup_series.h"
 #include "cli/daemon.h"
 #include "cli/kubernetes/kube_volumes.h"
 #include "cli/kubernetes/kube_zones.h"
+#include "core/types.h"
+#include "net/tls/pem.h"
 
 #define PAUSE_US 500000
 /* A plan must keep refusing for this long before the Job fails, because during an election the
@@ -34,7 +36,10 @@ struct job {
     const char *restore_cluster, *restore_from;
     const char *restore_options[RESTORE_OPTIONS_MAX];
     unsigned n_restore_options;
-    pid_t init; /* The process `fencelockd --init`, or 0 if it was not started. */
+    /* The identity in the nodes' certificate, which is the first administrator. */
+    char admin[FL_IDENTITY_MAX + 1];
+    pid_t init;           /* The process `fencelock init`, or 0 if it is not running. */
+    bool has_initialized; /* That process has succeeded. */
 
     /* The pods that were not ready at the last check, as a mask of KUBE_BIT() values. */
     unsigned unready_pods;
@@ -138,18 +143,35 @@ static int change_member(struct kube_release *r, enum kube_action action, unsign
 static bool start_formation(struct job *job)
 {
     struct kube_release *r = &job->release;
+    const char *const plain[] = {"init", NULL};
+    const char *const with_admin[] = {"init", "--admin", job->admin, "--no-secret", NULL};
+    json_t *data = json_pack("{s:s, s:s*}", "forming", r->order, "document",
+                             r->state.wants_document ? KUBE_PENDING : NULL);
 
-    if (!kube_release_record(r, json_pack("{s:s}", "forming", r->order)))
+    if (!kube_release_record(r, data))
         return false;
-    job->init = cli_daemon_start((const char *[]){"--init", NULL}, r->node_options, STDOUT_FILENO);
+    job->init = cli_self_start(r->state.wants_document ? with_admin : plain, r->node_options,
+                               STDOUT_FILENO);
     return true;
+}
+
+/* Returns whether `fencelock init` must be started, or repeated because it has failed. */
+static bool needs_init(struct job *job)
+{
+    int status;
+
+    if (job->init > 0 && waitpid(job->init, &status, WNOHANG) == job->init) {
+        job->init = 0;
+        job->has_initialized = status == 0;
+    }
+    return job->init <= 0 && !job->has_initialized;
 }
 
 static int take_step_for(struct job *job, enum kube_action action, unsigned node, char *why)
 {
     struct kube_release *r = &job->release;
 
-    if (action == KUBE_FORM && job->init <= 0)
+    if (action == KUBE_FORM && needs_init(job))
         return result_of_api(&r->api, start_formation(job), why);
     if (action == KUBE_SCOUT)
         return result_of_api(&r->api, kube_zones_scale_scout(&r->api, r->name, 1), why);
@@ -247,19 +269,25 @@ static int follow(struct job *job, kube_plan *plan)
 
 /* --- Checks --- */
 
-static bool has_name_of_nodes(const char *path, const char *name)
+/* Returns whether the certificate has the name that the nodes expect, and notes its identity. */
+static bool examine_certificate(struct job *job, const char *path)
 {
-    BIO *file = BIO_new_file(path, "r");
-    X509 *certificate = file != NULL ? PEM_read_bio_X509(file, NULL, NULL, NULL) : NULL;
-    bool has_name = certificate != NULL && X509_check_host(certificate, name, 0, 0, NULL) == 1;
+    const char *name = job->release.name;
+    char why[FL_FILE_WHY_BYTES], *identity;
+    struct fl_pem pem;
+    bool has_name = fl_pem_read(path, &pem, why) >= 0 && sk_X509_num(pem.certs) > 0 &&
+                    X509_check_host(sk_X509_value(pem.certs, 0), name, 0, 0, NULL) == 1;
 
-    X509_free(certificate);
-    BIO_free(file);
+    identity = has_name ? fl_pem_identity(&pem) : NULL;
+    snprintf(job->admin, sizeof job->admin, "%s", identity != NULL ? identity : name);
+    free(identity);
+    fl_pem_deinit(&pem);
     return has_name;
 }
 
-static int check_node_options(const struct kube_release *r)
+static int check_node_options(struct job *job)
 {
+    const struct kube_release *r = &job->release;
     const char *certificate = getenv("FENCELOCK_CERT");
     struct fl_buf output = FL_BUF_INIT;
     bool is_valid = cli_daemon_run((const char *[]){"--check-config", "--node-id=1", NULL},
@@ -268,7 +296,7 @@ static int check_node_options(const struct kube_release *r)
     fl_buf_deinit(&output);
     if (!is_valid)
         return cli_error("refused: these settings are invalid, so no node would start");
-    if (certificate != NULL && !has_name_of_nodes(certificate, r->name))
+    if (certificate != NULL && !examine_certificate(job, certificate))
         return cli_error("refused: the nodes would refuse each other, because their certificate "
                          "lacks the name \"%s\"",
                          r->name);
@@ -489,7 +517,7 @@ static int run_check(struct job *job)
     struct kube_release *r = &job->release;
     /* The options cannot be checked while a Secret is missing. If the plan accepts that, the
      * "apply" Job checks them later. */
-    int code = kube_release_has_files(r) ? check_node_options(r) : 0;
+    int code = kube_release_has_files(r) ? check_node_options(job) : 0;
 
     if (code == 0)
         code = follow(job, kube_plan_nothing);
@@ -507,7 +535,7 @@ static int run_check(struct job *job)
 static int run_apply(struct job *job)
 {
     struct kube_release *r = &job->release;
-    int code = check_node_options(r);
+    int code = check_node_options(job);
 
     if (code == 0)
         code = follow(job, kube_plan_arrival);

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/file.h"
 #include "base/value.h"
+#include "net/tls/tls_cert.h"
 
 /* The largest file that is accepted, which has room for about a million revoked certificates. */
 #define PEM_BYTES_MAX ((size_t)64 * 1024 * 1024)
@@ -171,4 +172,9 @@ void fl_pem_deinit(struct fl_pem *pem)
     sk_X509_pop_free(pem->certs, X509_free);
     sk_X509_CRL_pop_free(pem->crls, X509_CRL_free);
     EVP_PKEY_free(pem->key);
+}
+
+char *fl_pem_identity(const struct fl_pem *pem)
+{
+    return sk_X509_num(pem->certs) > 0 ? fl_tls_cert_identity(sk_X509_value(pem->certs, 0)) : NULL;
 }

@@ -18,4 +18,8 @@ struct fl_pem {
 int fl_pem_read(const char *path, struct fl_pem *ret_pem, char *why);
 void fl_pem_deinit(struct fl_pem *pem);
 
+/* Returns the identity of a client that presents the first certificate, or NULL if it has none. The
+ * caller frees it. */
+char *fl_pem_identity(const struct fl_pem *pem);
+
 #endif

@@ -27,6 +27,7 @@ VALUES = {
     "TLS from a Secret": {"tls": {"secret": "certificates"}},
     "TLS by cert-manager": {"tls": {"issuer": {"name": "ca", "kind": "ClusterIssuer"}}},
     "ServiceMonitor": {"serviceMonitor": True},
+    "access document": {"tls": {"secret": "certificates"}, "access": "cluster", "serviceMonitor": True},
     "restore": {"backup": {"claim": "mine"}, "restore": {"cluster": "0123456789abcdef", "options": ["--old-ttl=5m"]}},
     "everything": {"tls": {"secret": "certificates"}, "accessSecret": "access", "serviceMonitor": True,
                    "adminKey": "ops", "backup": {"schedule": "0 */6 * * *"},
@@ -199,6 +200,23 @@ class Chart(unittest.TestCase):
         with self.assertRaises(subprocess.CalledProcessError) as refusal:
             self.render({"networkPolicy": {"mesh": "linkerd"}}, stderr=subprocess.PIPE)
         self.assertIn("networkPolicy.mesh needs tls", refusal.exception.stderr)
+
+    def test_an_access_document_needs_tls(self):
+        with self.assertRaises(subprocess.CalledProcessError) as refusal:
+            self.render({"access": "cluster"}, stderr=subprocess.PIPE)
+        self.assertIn('"access: cluster" needs tls', refusal.exception.stderr)
+
+    def test_an_access_document_replaces_the_files_of_the_secret(self):
+        for more, mounted, of_prometheus in (({}, [], "fencelock-prometheus"), ({"accessSecret": "old"}, [], "old"),
+                                             ({"accessSecret": "old", "adminKey": "ops"}, ["old"], "old")):
+            values = VALUES["access document"] | more
+            node = self.pods(values)["node"]["spec"]
+            self.assertEqual([one for one in node["containers"][0]["args"] if re.match("--rules|--credentials", one)],
+                             ["--rules=cluster"])
+            self.assertEqual([one["secret"]["name"] for one in node["volumes"][0]["projected"]["sources"]],
+                             ["certificates", *mounted])
+            [monitor] = (one for one in self.resources(values) if one["kind"] == "ServiceMonitor")
+            self.assertEqual(monitor["spec"]["endpoints"][0]["authorization"]["credentials"]["name"], of_prometheus)
 
     def test_bootstrap_is_refused(self):
         for value in True, "yes":
@@ -548,6 +566,8 @@ class Chart(unittest.TestCase):
     def test_the_notes_say_what_is_open(self):
         notes = {name: self.render(values, "NOTES.txt") for name, values in VALUES.items()}
         self.assertEqual([notes[name].count("WARNING") for name in ("defaults", "TLS from a Secret", "everything")], [2, 1, 0])
+        self.assertNotIn("WARNING", notes["access document"])
+        self.assertIn("fencelock team add", notes["access document"])
 
 
 if __name__ == "__main__":

@@ -102,7 +102,7 @@ class Pod(threading.Thread):
             return self.kubelet.bind(volume["persistentVolumeClaim"]["claimName"])
         directory = self.kubelet.writable(self.dir / volume["name"])
         secret = [{"secret": {"name": volume["secret"]["secretName"]}}] if "secret" in volume else []
-        for source in volume.get("projected", {}).get("sources") or secret:
+        for source in volume.get("projected", {}).get("sources") or ([volume] if "configMap" in volume else secret):
             files = self.files_of(source)
             if files is None:
                 return None
@@ -176,13 +176,14 @@ class Pod(threading.Thread):
         self.kubelet.count_nodes()
         return code if code >= 0 else 128 - code
 
-    def execute(self, *command):
-        """As `kubectl exec`, once the kubelet has updated the volumes. Returns all output."""
+    def execute(self, *command, stderr=subprocess.STDOUT):
+        """As `kubectl exec`, once the kubelet has updated the volumes. Returns its output."""
         container = self.spec["containers"][0] | {"command": command, "args": []}
         volumes = {volume["name"]: self.provide(volume) for volume in self.spec["volumes"]}
-        environment = self.environment(container) | {"FENCELOCK_ENDPOINTS": f"{self.ip}:3362"}
+        environment = self.environment(container) | {"FENCELOCK_ENDPOINTS": f"{self.ip}:3362",
+                                                     "FENCELOCK_SERVER_NAME": "localhost"}
         return subprocess.run(self.command(container, volumes), env=environment, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, check=True).stdout
+                              stderr=stderr, text=True, check=True).stdout
 
     def probe(self, probe):
         if probe is None:

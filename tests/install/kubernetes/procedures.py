@@ -30,8 +30,8 @@ CERTIFICATES = {"metadata": {"name": "certificates.cert-manager.io"}, "spec": {
                   "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}}
 
 
-def from_page(page, pattern):
-    [found] = re.findall(pattern, pathlib.Path(ROOT, f"docs/operations/{page}.md").read_text().replace("\\\n", ""))
+def from_page(page, pattern, folder="operations"):
+    [found] = re.findall(pattern, pathlib.Path(ROOT, f"docs/{folder}/{page}.md").read_text().replace("\\\n", ""))
     return found
 
 
@@ -181,6 +181,10 @@ class Release(unittest.TestCase):
             conditions = plane.call("GET", path)["status"].get("conditions", [])
             return {one["type"] for one in conditions} & {"Complete", "Failed"}
         return wait_for(outcome, f"the end of {name}", patience=5 * PATIENCE) == {"Complete"}
+
+    def back_up(self):
+        self.kubectl("create", "job", "now", "--from=cronjob/fencelock-backup")
+        self.assertTrue(self.await_job("now"), self.kubelet.logs())
 
     def sync(self, chart=f"{ROOT}/{CHART}", **changes):
         """As Argo CD. Returns the log of the Job that has failed."""
@@ -438,10 +442,6 @@ class TheLastChart(Release):
 
 
 class Disasters(Release):
-    def back_up(self):
-        self.kubectl("create", "job", "now", "--from=cronjob/fencelock-backup")
-        self.assertTrue(self.await_job("now"), self.kubelet.logs())
-
     def test_restore_after_the_loss_of_all_volumes(self):
         self.secure()
         self.upgrade(backup={"schedule": "* * * * *", "keep": 1})

@@ -1,4 +1,4 @@
-/* The steps of the Helm chart's Jobs: KP1 to KP11 in cli/kubernetes/kube_plan.h. */
+/* The steps of the Helm chart's Jobs: KP1 to KP12 in cli/kubernetes/kube_plan.h. */
 #include "../test.h"
 
 #include <stdio.h>
@@ -539,6 +539,66 @@ TEST(no_change_takes_the_credentials_from_a_working_node)
     expect(kube_plan_emptying(&s), KUBE_REFUSE, 0);
     s.wants_rules = true;
     expect(kube_plan_before(&s), KUBE_DONE, 0);
+}
+
+static struct kube_state with_cluster_rules(void)
+{
+    struct kube_state s = healthy(3);
+
+    s.wants_rules = s.wants_document = true;
+    for (unsigned i = 1; i <= 3; i++)
+        s.pods[i].has_leader = s.pods[i].has_rules = s.pods[i].needs_document = true;
+    return s;
+}
+
+TEST(an_existing_cluster_gets_cluster_rules_only_after_the_import)
+{
+    struct kube_state s = outdated(3);
+
+    s.wants_rules = s.wants_document = true;
+    assert_non_null(strstr(kube_plan_before(&s).text, "access import"));
+    expect(kube_plan_after(&s), KUBE_REFUSE, 0);
+    s.is_restoring = true;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+    s.is_restoring = false;
+    s.document = KUBE_HAS_DOCUMENT;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+    expect(kube_plan_after(&s), KUBE_EVICT, KUBE_BIT(2));
+}
+
+TEST(only_a_cluster_that_was_formed_for_a_document_gets_one)
+{
+    struct kube_state s = with_cluster_rules();
+
+    expect(kube_plan_after(&s), KUBE_REFUSE, 0);
+    s.document = KUBE_DOCUMENT_PENDING;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+    expect(kube_plan_after(&s), KUBE_FORM, KUBE_BIT(1) | KUBE_BIT(2) | KUBE_BIT(3));
+    s.document = KUBE_HAS_DOCUMENT;
+    expect(kube_plan_after(&s), KUBE_DONE, 0);
+}
+
+TEST(nodes_with_cluster_rules_may_first_elect_a_leader)
+{
+    struct kube_state s = with_cluster_rules();
+
+    s.members = KUBE_NO_LEADER;
+    for (unsigned i = 1; i <= 3; i++) {
+        fail_node(&s, i, KUBE_UNREADY);
+        s.pods[i].has_leader = false;
+    }
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+    expect(kube_plan_after(&s), KUBE_WAIT, 0);
+}
+
+TEST(cluster_rules_can_be_undone_only_without_a_document)
+{
+    struct kube_state s = with_cluster_rules();
+
+    s.wants_rules = s.wants_document = false;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+    s.document = KUBE_HAS_DOCUMENT;
+    expect(kube_plan_before(&s), KUBE_REFUSE, 0);
 }
 
 TEST(no_restore_begins_without_the_right_to_add_nodes)

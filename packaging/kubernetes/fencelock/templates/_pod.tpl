@@ -53,6 +53,11 @@ annotations:
 {{ .Values.tls.secret | default (empty .Values.tls.issuer | ternary "" (print (include "fencelock.name" .) "-tls")) }}
 {{- end }}
 
+{{- /* Not empty if the nodes take their rules from the cluster's access document. */}}
+{{- define "fencelock.hasDocument" -}}
+{{- if eq (.Values.access | default "") "cluster" }}yes{{ end }}
+{{- end }}
+
 {{- /* What all pods have in common. Ends within volumes. The Job "check" starts without its Secrets. */}}
 {{- define "fencelock.pod" -}}
 enableServiceLinks: false
@@ -69,7 +74,8 @@ volumes:
   - name: config
     projected:
       sources:
-        {{- range compact (list (include "fencelock.tlsSecret" .) .Values.accessSecret) }}
+        {{- $needsAccessSecret := or .Values.adminKey (not (include "fencelock.hasDocument" .)) }}
+        {{- range compact (list (include "fencelock.tlsSecret" .) (and $needsAccessSecret .Values.accessSecret)) }}
         - secret:
             name: {{ quote . }}
             {{- if eq $.component "check" }}
@@ -120,7 +126,12 @@ volumeMounts:
 - --peer-name={{ . }}={{ $name }}
 {{- end }}
 {{- end }}
-{{- if .Values.accessSecret }}
+{{- if include "fencelock.hasDocument" . }}
+{{- if not (include "fencelock.tlsSecret" .) }}
+{{- fail "\"access: cluster\" needs tls, because the nodes' certificate is the first administrator" }}
+{{- end }}
+- --rules=cluster
+{{- else if .Values.accessSecret }}
 - --rules=/etc/fencelock/rules
 - --credentials=/etc/fencelock/credentials
 {{- end }}

@@ -37,7 +37,7 @@ spec:
             name: {{ quote . }}
             key: ca.crt
       {{- end }}
-      {{- with .Values.accessSecret }}
+      {{- with .Values.accessSecret | default (and (include "fencelock.hasDocument" .) (print (include "fencelock.name" .) "-prometheus")) }}
       authorization:
         credentials:
           name: {{ quote . }}
