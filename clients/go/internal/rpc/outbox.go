@@ -12,9 +12,17 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// stallMin is how long net/http can take for one write before the socket counts as full. net/http does not say when it
-// waits for the socket or for the HTTP/2 window. The time is longer than a pause of a container with a CPU limit.
-const stallMin = 250 * time.Millisecond
+// net/http does not say when it waits for the socket or for the HTTP/2 window, so a slow write looks the same as a
+// full socket. But neither can fill up while the gateway keeps up with the stream, and its answers show whether it does.
+const (
+	// backlogMin is the number of bytes without an answer from which the socket may be full. It is half of the window
+	// that a gateway offers when it has read everything.
+	backlogMin = 16 << 10
+	// writePatience is how long a write can take below that backlog. It exceeds a pause of a container with a CPU limit.
+	writePatience = 250 * time.Millisecond
+	// backlogPatience is how long a write can take above that backlog. It is not 0, because a burst also gets there.
+	backlogPatience = 5 * time.Millisecond
+)
 
 // frame appends a message to out in gRPC's framing: a compression flag, the length, and the encoded bytes.
 func frame(out []byte, message any) []byte {
@@ -29,6 +37,7 @@ type Outbox struct {
 	end     error
 
 	taken        int       // the number of bytes that net/http has read
+	answeredAt   int       // the value of taken when the gateway last sent a message
 	writingSince time.Time // when net/http last took bytes, or zero if it has written them
 	waiters      []waiter  // in the order of their positions
 }
@@ -44,6 +53,13 @@ func NewOutbox() *Outbox { return &Outbox{changed: sync.NewCond(new(sync.Mutex))
 
 // Send queues a message.
 func (o *Outbox) Send(message any) { o.change(func() { o.unread = frame(o.unread, message) }) }
+
+// NoteAnswer records that the gateway has sent a message.
+func (o *Outbox) NoteAnswer() {
+	o.changed.L.Lock()
+	defer o.changed.L.Unlock()
+	o.answeredAt = o.taken
+}
 
 // Finish half-closes the stream after the queued messages.
 func (o *Outbox) Finish() { o.change(func() { o.end = io.EOF }) }
@@ -62,7 +78,10 @@ func (o *Outbox) Close() error {
 func (o *Outbox) Flush() (wait func()) {
 	o.changed.L.Lock()
 	defer o.changed.L.Unlock()
-	isWriting, patience := !o.writingSince.IsZero(), stallMin
+	isWriting, patience := !o.writingSince.IsZero(), writePatience
+	if o.taken-o.answeredAt >= backlogMin {
+		patience = backlogPatience
+	}
 	if isWriting {
 		patience -= time.Since(o.writingSince)
 	}

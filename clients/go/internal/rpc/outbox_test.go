@@ -22,13 +22,33 @@ func TestAFlushEndsOnlyWhenAllOfItsBytesAreWritten(t *testing.T) {
 func TestAFlushDoesNotWaitForAFullSocketOrAnEndedStream(t *testing.T) {
 	full, ended := NewOutbox(), NewOutbox()
 	full.Send(wire.Empty{})
-	full.writingSince = time.Now().Add(-stallMin)
+	full.writingSince = time.Now().Add(-writePatience)
 	ended.Send(wire.Empty{})
 	ended.Flush()
 	ended.Close()
 	for _, outbox := range []*Outbox{full, ended} {
 		if outbox.Flush(); len(outbox.waiters) != 0 {
 			t.Fatal(outbox.waiters)
+		}
+	}
+}
+
+func TestAFlushDoesNotWaitForAGatewayThatHasStoppedReading(t *testing.T) {
+	for hasAnswered, waiting := range map[bool]int{false: 0, true: 1} {
+		outbox := NewOutbox()
+		for len(outbox.unread) <= backlogMin {
+			outbox.Send(wire.Empty{})
+		}
+		if _, err := outbox.Read(make([]byte, backlogMin)); err != nil {
+			t.Fatal(err)
+		}
+		outbox.writingSince = time.Now().Add(-backlogPatience)
+		if hasAnswered {
+			outbox.NoteAnswer()
+			outbox.writingSince = time.Now().Add(time.Hour) // so that a pause of this test does not matter
+		}
+		if outbox.Flush(); len(outbox.waiters) != waiting {
+			t.Fatal(hasAnswered, outbox.waiters)
 		}
 	}
 }
