@@ -126,7 +126,10 @@ public final class Fence {
         return new Fence(claims, locks, wait);
     }
 
-    /** Borrows a connection from the pool, and runs the work in a fenced transaction. */
+    /**
+     * Borrows a connection from the pool, and runs the work in a fenced transaction. Work that never uses this connection
+     * fails with OTHER_CONNECTION. If it may have no statement, as with an empty batch, call {@code getMetaData()} on it.
+     */
     public <E extends Exception> void run(DataSource pool, Work<E> work) throws SQLException, E {
         call(pool, withoutResult(work));
     }
@@ -140,12 +143,7 @@ public final class Fence {
     public <T, E extends Exception> T call(DataSource pool, Query<T, E> work) throws SQLException, E {
         enter(pool); // Refuse a nested call, whose claim would use a second connection and wait for its own caller.
         try (Connection connection = pool.getConnection()) {
-            var lent = new WorkConnection(connection);
-            T result = transactOnce(connection, unused -> work.call(lent.view()));
-            if (!lent.isUsed())
-                Listeners.warn("the fenced work did not use its connection, and other connections are not protected: with "
-                    + "JdbcTemplate or JPA, use SpringFence.fence() or Fence.claim()");
-            return result;
+            return transactOnce(connection, own -> requiringUse(own, work));
         } finally {
             entered.get().remove(pool);
         }
@@ -243,6 +241,18 @@ public final class Fence {
         });
     }
 
+    /** Refuses an empty batch too, because a DataSource does not reveal whether the work has taken another connection. */
+    private static <T, E extends Exception> T requiringUse(Connection connection, Query<T, E> work) throws SQLException, E {
+        var lent = new WorkConnection(connection);
+        T result = work.call(lent.view());
+        if (!lent.isUsed())
+            throw new FenceException("OTHER_CONNECTION", "the fenced work did not use its connection, and other connections "
+                + "are not protected: send your statements through its argument. With JdbcTemplate or JPA, use "
+                + "SpringFence.fence() or Fence.claim(). If the work may have no statement, as with an empty batch, begin it "
+                + "with connection.getMetaData()", null);
+        return result;
+    }
+
     private void joining(Joining steps) {
         try {
             whileOpen(() -> {
@@ -279,7 +289,7 @@ public final class Fence {
                 locks.forEach(lock -> lock.check(Duration.ZERO));
                 return transaction.run();
             } catch (FenceException error) {
-                if (error.reason().equals("TRANSACTION_ENDED"))
+                if (List.of("TRANSACTION_ENDED", "OTHER_CONNECTION").contains(error.reason())) // Unfenced writes may exist.
                     note(Commit.UNKNOWN);
                 throw error;
             } finally {

@@ -2,7 +2,7 @@ package dev.fencelock;
 
 /**
  * The fence cannot protect this transaction. {@link #reason} is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED,
- * NO_KIT or CLAIM_FAILED. In Spring, it can also be PENDING_CHANGES, DETACHED_ENTITY or CANNOT_WATCH.
+ * NO_KIT, OTHER_CONNECTION or CLAIM_FAILED. In Spring, it can also be PENDING_CHANGES, DETACHED_ENTITY or CANNOT_WATCH.
  * docs/reference/losses.md explains each reason.
  */
 public final class FenceException extends FencelockException {

@@ -10,14 +10,12 @@ import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.concurrent.FutureTask;
-import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -139,7 +137,7 @@ public class Player {
             case "habits" -> {
                 theWorkCannotCommit();
                 aFailedRollbackHidesNoError();
-                workThatIgnoresItsConnectionWarns();
+                workThatIgnoresItsConnectionIsRefused();
                 if (!own.getMetaData().getDatabaseProductName().equals("SQLite"))
                     aLaterJoinNeedsAClaimedToken();
                 if (store == FenceStore.MYSQL) {
@@ -233,6 +231,7 @@ public class Player {
 
     static void fenced(Fence fence) throws SQLException, IOException {
         Fence.Work<IOException> work = connection -> {
+            connection.getMetaData(); // Some cases send no statement.
             System.out.println("working");
             serve(connection);
         };
@@ -319,15 +318,17 @@ public class Player {
         }
     }
 
-    static void workThatIgnoresItsConnectionWarns() throws SQLException {
-        var warnings = new ArrayList<String>();
-        Logger logger = Logger.getLogger("dev.fencelock");
-        logger.setFilter(entry -> !warnings.add(entry.getMessage()));
-        Fence.of("template", 1).run(dataSource, connection -> execute(connection, "SELECT 1"));
-        Fence.of("template", 1).run(dataSource, unused -> new JdbcTemplate(dataSource).execute("SELECT 1"));
-        logger.setFilter(null);
-        if (warnings.size() != 1 || !warnings.get(0).contains("did not use"))
-            throw new IllegalStateException("warnings: " + warnings);
+    static void workThatIgnoresItsConnectionIsRefused() throws SQLException {
+        Fence fence = Fence.of("template", 1);
+        Fence.Work<SQLException> throughThePool = unused -> new JdbcTemplate(dataSource).execute("SELECT 1");
+        expectRefusal("did not use its connection", unused -> fence.run(dataSource, throughThePool), null);
+        expectRefusal("connection.getMetaData()", unused -> fence.run(dataSource, emptyBatch -> {}), null);
+        fence.run(dataSource, Connection::getMetaData);
+        fence.run(dataSource, connection -> {
+            throughThePool.run(connection);
+            execute(connection, "SELECT 1");
+        });
+        fence.run(own, unused -> {}); // The work can reach the application's own connection without the argument.
     }
 
     static void aDriverThatFailsOverWritesNothingWithoutItsClaim() throws SQLException {
