@@ -143,12 +143,23 @@ async def a_cancel_at_the_start_leaves_no_pipeline_open(_, database, lock):
 
 @habit("psycopg-async")
 async def a_timeout_interrupts_a_blocked_claim(_, database, lock):
-    other = await type(database).connect(database.info.dsn, autocommit=True)
+    async def claim():
+        async with timeout, fenced(other, types.SimpleNamespace(name=lock.name, token=lock.token)):
+            expect.fail("the work ran")
+
+    async def is_blocked():
+        blockers = await database.execute("SELECT pg_blocking_pids(%s)", [other.info.backend_pid])
+        return bool((await blockers.fetchone())[0])
+
+    other, timeout = await type(database).connect(database.info.dsn, autocommit=True), asyncio.timeout(None)
     async with fenced(database, lock):
-        with expect.assertRaises(asyncio.TimeoutError):
-            async with asyncio.timeout(0.05), fenced(other, types.SimpleNamespace(name=lock.name, token=lock.token)):
-                expect.fail("the work ran")
-        await database.execute("SELECT 1")
+        claiming = asyncio.create_task(claim())
+        while not claiming.done() and not await is_blocked():
+            await asyncio.sleep(0.01)
+        timeout.reschedule(0)
+        await asyncio.wait([claiming], timeout=10)
+        expect.assertTrue(claiming.done(), "the claim has ignored its timeout")
+        expect.assertRaises(asyncio.TimeoutError, claiming.result)
     await other.close()
 
 
