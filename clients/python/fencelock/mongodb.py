@@ -3,8 +3,8 @@
     invoice = fencelock.mongodb.claim(db.invoices, lock, "INV-55102")
     fencelock.mongodb.update(db.invoices, lock, "INV-55102", {"$set": {"state": "paid"}})
 
-For several documents, begin each transaction with claim_resource() or check_resource(), and pass its session to every
-read and write. Those tokens are in the collection fencelock_fence.
+For several documents, begin each transaction with claim_resource(), and pass its session to every read and write.
+Those tokens are in the collection fencelock_fence.
 """
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from ._fence import Grant
 from ._fence_sending import Claim
 from ._records import TOKEN, completed, confirm_claim, require_highest, token_of, unclaimed, writer_claim, writer_claims
 
-__all__ = ["claim", "update", "replace", "delete", "claim_resource", "check_resource"]
+__all__ = ["claim", "update", "replace", "delete", "claim_resource"]
 
-# Each claim or check increments this counter, so that it always changes the document. MongoDB detects a conflict only
+# Each claim increments this counter, so that it always changes the document. MongoDB detects a conflict only
 # if both transactions change the document, and a read or a write of the same value does not count.
 _CHECKS = "fencelock_checks"
 _CHANGE = {"$inc": {_CHECKS: 1}}
@@ -67,14 +67,6 @@ def claim_resource(database: Any, lock: Grant, session: Any, *, resource: Option
             _claim(fences, own, own.resource, session)
 
 
-def check_resource(database: Any, lock: Grant, session: Any, *, resource: Optional[str] = None) -> None:
-    """Checks that a token which you claimed in an earlier transaction is still current. Raises LockLost if it is
-    stale."""
-    with _fences(database, session) as fences:
-        for own in writer_claims(lock, resource):
-            _update(fences, own, own.resource, _CHANGE, session)
-
-
 def _document_claim(collection: Any, lock: Grant, document_id: Any) -> Claim:
     if document_id is None or isinstance(document_id, Mapping) and "_id" in document_id:
         raise InvalidArgument(f"document_id must be the value of _id, not {document_id}", field="document_id")
@@ -121,11 +113,11 @@ def _claim(collection: Any, own: Claim, document_id: Any, session: Any = None) -
     return document
 
 
-def _update(collection: Any, own: Claim, document_id: Any, changes: Mapping[str, Any], session: Any = None, *,
+def _update(collection: Any, own: Claim, document_id: Any, changes: Mapping[str, Any], *,
             replaces: bool = False) -> None:
     collection = _on_majority(collection)
     write = collection.replace_one if replaces else collection.update_one
     by_id: Dict[str, Any] = {"_id": {"$eq": document_id}}
-    if not completed(write({**by_id, TOKEN: own.token}, changes, session=session)).matched_count:
-        seen = token_of(collection.find_one(by_id, {TOKEN: True}, session=session) or {})
+    if not completed(write({**by_id, TOKEN: own.token}, changes)).matched_count:
+        seen = token_of(collection.find_one(by_id, {TOKEN: True}) or {})
         raise own.lost(seen) if seen > own.token else unclaimed(own)

@@ -106,7 +106,7 @@ class Helper(MongoSuite, HelperTests, unittest.TestCase):
 
 
 class Transactions(MongoSuite, unittest.TestCase):
-    level, later_call = "local", "check_resource"
+    level = "local"
 
     def is_conflict(self, error):
         return isinstance(error, pymongo.errors.PyMongoError) and error.has_error_label("TransientTransactionError")
@@ -138,52 +138,50 @@ class Transactions(MongoSuite, unittest.TestCase):
         self.assertEqual(self.payments("INV-55102"), 1)
 
     def pay(self, holder):
-        def begin(call):
-            holder.before(call or "begin")
+        def begin(claims):
+            holder.before("claim_resource" if claims else "begin")
             session.start_transaction(ReadConcern(self.level))
-            if call:
-                getattr(fencelock.mongodb, call)(self.db, lock(holder.token, holder.name), session)
+            if claims:
+                fencelock.mongodb.claim_resource(self.db, lock(holder.token, holder.name), session)
 
         def commit():
             holder.before("commit")
             session.commit_transaction()
 
         with self.db.client.start_session() as session:
-            begin("claim_resource" if holder.fence is Fence.FULL else None)
+            begin(holder.fence is Fence.FULL)
             holder.before("read")
             is_open = not self.payments(holder.name, session)
             commit()
             if is_open:
-                begin({Fence.FULL: self.later_call, Fence.NO_CLAIM: "claim_resource"}.get(holder.fence))
+                begin(holder.fence is not Fence.NONE)
                 holder.before("write")
                 self.db.payments.insert_one({"invoice": holder.name}, session=session)
                 commit()
             return is_open
 
     def test_it_holds_at_each_read_concern(self):
-        for self.level, self.later_call in ("majority", "check_resource"), ("snapshot", "claim_resource"):
+        for self.level in "majority", "snapshot":
             self.assert_paid_once()
 
-    def test_a_check_and_an_equal_claim_must_change_their_document(self):
+    def test_an_equal_claim_must_change_its_document(self):
         with mock.patch.object(fencelock.mongodb, "_CHANGE", {"$inc": {"fencelock_checks": 0}}):
-            for self.later_call in ("check_resource", "claim_resource"):
-                self.assertRaisesRegex(AssertionError, "paid twice", self.assert_paid_once)
+            self.assertRaisesRegex(AssertionError, "paid twice", self.assert_paid_once)
 
     def test_nothing_commits_after_a_refusal_that_is_caught(self):
         invoice = next(invoices)
         self.claim(invoice, NEW)
         expired = lock(NEW, invoice, check=mock.Mock(side_effect=fencelock.LockLost("expired")))
-        for call in (fencelock.mongodb.claim_resource, fencelock.mongodb.check_resource):
-            for stale in (lock(OLD, invoice), expired):
-                with self.db.client.start_session() as session:
-                    session.start_transaction()
-                    self.assertRaises(fencelock.LockLost, call, self.db, stale, session)
-                    with self.assertRaisesRegex(pymongo.errors.OperationFailure, "aborted"):
-                        self.db.payments.insert_one({"invoice": invoice}, session=session)
-                    self.assertRaisesRegex(pymongo.errors.OperationFailure, "aborted", session.commit_transaction)
+        for stale in (lock(OLD, invoice), expired):
+            with self.db.client.start_session() as session:
+                session.start_transaction()
+                self.assertRaises(fencelock.LockLost, fencelock.mongodb.claim_resource, self.db, stale, session)
+                with self.assertRaisesRegex(pymongo.errors.OperationFailure, "aborted"):
+                    self.db.payments.insert_one({"invoice": invoice}, session=session)
+                self.assertRaisesRegex(pymongo.errors.OperationFailure, "aborted", session.commit_transaction)
         self.assertEqual(self.outcome(invoice, NEW), "paid")
 
     def test_a_call_outside_a_transaction_is_refused(self):
         with self.db.client.start_session() as session:
-            for call in (fencelock.mongodb.claim_resource, fencelock.mongodb.check_resource):
-                self.assertRaisesRegex(fencelock.FenceError, "no open transaction", call, self.db, lock(1), session)
+            with self.assertRaisesRegex(fencelock.FenceError, "no open transaction"):
+                fencelock.mongodb.claim_resource(self.db, lock(1), session)
