@@ -624,7 +624,8 @@ def work_on_another_engine_or_thread_is_refused(driver, _, lock):
             with fenced(driver.engine, lock) as given:
                 work()
                 given.execute(select)
-        for work in lambda: threads.submit(read, driver.engine).result(), lambda: driver.engine.raw_connection().close():
+        for work in (lambda: threads.submit(read, driver.engine).result(),
+                     lambda: driver.engine.raw_connection().close()):
             with refused("OTHER_CONNECTION", "as db"), fenced(driver.engine, lock):
                 work()
         with fenced(driver.engine, lock) as given:  # an empty batch, while another request uses the pool
