@@ -370,8 +370,13 @@ class Galera(MysqlSuite, unittest.TestCase):
         self.sql(self.read_latest)
 
     def load(self, script):
+        # A member leaves its group if it drops a table before it has applied the other member's writes to that table.
+        self.catch_up(self.servers[0])
         super().load(script)
-        self.servers[1].sql(f"{self.read_latest}; SELECT COUNT(*) FROM user", database="mysql")
+        self.catch_up(self.servers[1])
+
+    def catch_up(self, server):
+        server.sql(f"{self.read_latest}; SELECT COUNT(*) FROM user", database="mysql")
 
     def has_waiter(self):
         return False  # each holder has its own server
