@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startCluster, stopCluster } from "./cluster.mjs";
 import { launch } from "./launch.mjs";
+import { fits, newPage, sees, shoot, signIn, text, until, withAnswers, wrapped } from "./pages.mjs";
 
-const PATIENCE = 60000; // as in the rig
 const TOOL = process.env.FENCELOCK_TOOL;
 const HOSTILE = "hostile/<img src=x onerror=window.broken=1>&\"'";
 
@@ -54,23 +54,6 @@ function traffic(origin) {
   return async () => { going = false; await Promise.all(workers); };
 }
 
-async function shoot(page, name) {
-  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png`, fullPage: true });
-}
-
-const text = (page, selector = "main") => page.locator(selector).innerText();
-const sees = (page, what, selector = "main") => page.locator(selector).getByText(what).first().waitFor();
-
-// Not page.waitForFunction(): the page's Content-Security-Policy forbids eval().
-async function until(condition, what) {
-  for (const end = Date.now() + PATIENCE; !(await condition()); await new Promise((go) => setTimeout(go, 50)))
-    if (Date.now() > end) throw new Error(`waited for ${what}`);
-}
-
-async function fits(page) {
-  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth) <= page.viewportSize().width, "the page is wider than the screen");
-}
-
 // --- Stories ---
 
 async function overviewShowsTheClusterAtAGlance(page) {
@@ -83,18 +66,6 @@ async function overviewShowsTheClusterAtAGlance(page) {
   assert.doesNotMatch(told, /Clusters/);
   assert.equal(await page.locator("section", { hasText: "Nodes" }).last().locator("tbody tr").count(), 3);
   await fits(page);
-}
-
-// Changes the node's answers to one call while the story runs.
-async function withAnswers(page, call, change, story) {
-  const pattern = `**/v1/${call}*`;
-  await page.route(pattern, async (route) => {
-    const response = await route.fetch(), json = await response.json();
-    change(json);
-    await route.fulfill({ response, json });
-  });
-  await story();
-  await page.unrouteAll({ behavior: "wait" });
 }
 
 async function theFirstScreenShowsWhatIsStuck(page) {
@@ -305,13 +276,6 @@ async function lostLocksAreListedAsText(page) {
   await until(async () => /^(?!.*ledger).*INV-8100/s.test(await text(page)), "that prefix alone");
 }
 
-// The texts of these elements that take more than one line.
-const wrapped = (page, selector) => page.locator(selector).evaluateAll((elements) => elements.filter((element) => {
-  const range = document.createRange();
-  range.selectNodeContents(element);
-  return range.getClientRects().length > 1;
-}).map((element) => element.textContent));
-
 // A cluster from `fencelock init` starts its tokens at the clock.
 async function realTokensFitOnOneLine(page) {
   const token = 1798851600123456, size = page.viewportSize();
@@ -466,8 +430,6 @@ async function countingLosses(desktop, phone) {
 
 // --- Signing in ---
 
-const CREDENTIAL = "Credential";
-
 // Starts a cluster with access rules and one held lock. Returns the credentials too.
 async function startSecured(dir) {
   const file = (name) => join(dir, name), secrets = {};
@@ -482,11 +444,6 @@ async function startSecured(dir) {
   secret = secrets.worker;
   await acquire(origin, await open(origin, "settler"), "invoice/1");
   return { cluster, origin, secrets, refusals: () => readFileSync(file("audit"), "utf8").split("CREDENTIAL_").length - 1 };
-}
-
-async function signIn(page, secret) {
-  await page.getByLabel(CREDENTIAL).fill(secret);
-  await page.locator("dialog").getByRole("button", { name: "Sign in" }).click();
 }
 
 async function nothingIsShownBeforeSignIn(page, secured) {
@@ -581,26 +538,12 @@ async function signingIn(desktop, phone) {
 
 // --- The run ---
 
-// The page hides data that is six seconds old, and gives a request eight. A starved browser misses both at every poll,
-// however long a story waits. drill.py tests old data.
-function stopAging() {
-  const now = Date.now();
-  Date.now = () => now;
-  AbortSignal.timeout = () => new AbortController().signal;
-}
-
 async function main() {
   const cluster = await startCluster(), own = cluster.nodes[0], origin = `http://${own.http}`;
   const browser = await launch();
   const complaints = [];
-  const newPage = async (look) => {
-    const context = await browser.newContext(look);
-    context.setDefaultTimeout(PATIENCE);
-    await context.addInitScript(stopAging);
-    return context.newPage();
-  };
-  const newDesktop = () => newPage({ viewport: { width: 1360, height: 1000 }, timezoneId: "Europe/Berlin" });
-  const newPhone = () => newPage({ viewport: { width: 390, height: 844 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, colorScheme: "dark",
+  const newDesktop = () => newPage(browser, { viewport: { width: 1360, height: 1000 }, timezoneId: "Europe/Berlin" });
+  const newPhone = () => newPage(browser, { viewport: { width: 390, height: 844 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, colorScheme: "dark",
     timezoneId: "America/St_Johns" });
   const desktop = await newDesktop(), phone = await newPhone();
   for (const page of [desktop, phone]) {
