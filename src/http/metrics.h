@@ -21,7 +21,7 @@ struct fl_metrics {
     const struct fl_figures *figures; /* NULL: this process has no node */
     struct fl_str identity;           /* of the reader, who sees the prefixes that it may read */
     bool is_ready;                    /* as /readyz says */
-    bool with_names;                  /* include the names of the busiest locks */
+    bool with_names; /* include the busiest locks; in JSON, those that it may read */
 };
 
 /* Prometheus' text format, version 0.0.4. */

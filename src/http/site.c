@@ -678,12 +678,16 @@ static void serve_metrics(struct fl_site *site, struct fl_http_exchange *x,
 static void serve_monitor(struct fl_site *site, struct fl_http_exchange *x,
                           const struct fl_caller *caller, bool with_names)
 {
-    struct fl_metrics metrics = collect_metrics(site, caller, with_names);
-    json_t *monitor = fl_metrics_to_json(&metrics);
     struct fl_outcome outcome;
     bool is_admin = fl_gateway_allows(site->gateway, caller, FL_RIGHT_ADMIN, &outcome);
     bool may_read_all = fl_gateway_allows(site->gateway, caller, FL_RIGHT_READ, &outcome);
+    /* Rules that may be outdated must not decide which single names the caller sees. */
+    bool knows_rules = with_names || (!may_read_all && outcome.reason != FL_REASON_NODE_STARTING);
+    struct fl_metrics metrics = collect_metrics(site, caller, knows_rules);
+    json_t *monitor = fl_metrics_to_json(&metrics);
 
+    json_object_set_new(monitor, "has_rules",
+                        json_boolean(fl_gateway_rules(site->gateway) != NULL));
     json_object_set_new(monitor, "is_admin", json_boolean(is_admin));
     json_object_set_new(monitor, "may_read_all", json_boolean(may_read_all));
     reply_json(x, monitor);

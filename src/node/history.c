@@ -104,14 +104,21 @@ void fl_node__history_set_term(struct fl_node *node, uint64_t term)
     struct history *history = &node->history;
 
     history->is_dated = history->known_term != 0 && term >= history->known_term;
-    if (term != history->applied_term)
+    if (term != history->applied_term) {
         history->inherited_token = fl_machine_token(node->machine);
+        history->inherited_ms = fl_machine_now_ms(node->machine);
+    }
     history->applied_term = term;
 }
 
 static bool is_inherited(const struct fl_node *node, fl_token token)
 {
     return token <= node->history.inherited_token;
+}
+
+bool fl_node__may_be_longer(const struct fl_node *node, fl_token token, uint64_t since_ms)
+{
+    return token != 0 ? is_inherited(node, token) : since_ms <= node->history.inherited_ms;
 }
 
 /* Otherwise the client released the lock, closed the session, or let its lease run out. */

@@ -53,6 +53,7 @@ static void add_item(void *ctx, const struct fl_request_info *info)
     item->client = fl_arena_text(arena, info->client);
     item->token = info->token;
     item->for_ms = now_ms > info->since_ms ? now_ms - info->since_ms : 0;
+    item->may_be_longer = fl_node__may_be_longer(listing->node, info->token, info->since_ms);
     item->mode = (char *)fl_mode_text(info->mode);
     item->waiters = (uint32_t)usage.waits;
     response->items = fl_arena_grow(arena, response->items, response->n_items);

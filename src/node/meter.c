@@ -40,8 +40,8 @@ struct walk {
 struct fl_meter {
     struct fl_top *busiest, *contended;
     struct fl_queues queues;
-    uint64_t looked_ms; /* log time */
-    uint64_t faded_ms;
+    uint64_t looked_ms, inherited_ms; /* log time; see struct history for the second */
+    uint64_t faded_ms, rates_from_ms;
     uint32_t n_grants, n_others; /* of acquires since the last tick */
     bool is_leader;
     struct walk *walks; /* owned; one per prefix */
@@ -228,6 +228,7 @@ void fl_meter_look(struct fl_meter *meter, const struct fl_node *node)
     size_t spent = 0;
 
     meter->looked_ms = fl_node__log_now(node);
+    meter->inherited_ms = node->history.inherited_ms;
     fl_queues_look(&meter->queues, fl_node_machine(node));
     for (unsigned i = 0; i < n && spent < NAMES_PER_LOOK; i++) {
         size_t share = (NAMES_PER_LOOK - spent) / (n - i);
@@ -245,9 +246,24 @@ void fl_meter_look(struct fl_meter *meter, const struct fl_node *node)
 
 /* --- Time and output --- */
 
+void fl_meter_restart_rates(struct fl_meter *meter, uint64_t from_ms)
+{
+    if (from_ms > meter->rates_from_ms)
+        meter->rates_from_ms = from_ms;
+}
+
 void fl_meter_tick(struct fl_meter *meter, uint64_t now_ms)
 {
+    bool was_frozen = meter->faded_ms != 0 && now_ms - meter->faded_ms > 2 * FADE_EVERY_MS;
+
     meter->n_grants = meter->n_others = 0;
+    if (was_frozen) /* the entries that it has missed arrive now */
+        fl_meter_restart_rates(meter, now_ms + FADE_EVERY_MS);
+    meter->sums.rates_for_ms = now_ms > meter->rates_from_ms ? now_ms - meter->rates_from_ms : 0;
+    if (meter->sums.rates_for_ms == 0) {
+        fl_top_fade(meter->busiest, 0, 0);
+        fl_top_fade(meter->contended, 0, 0);
+    }
     if (now_ms - meter->faded_ms < FADE_EVERY_MS)
         return;
     meter->faded_ms = now_ms;
@@ -268,6 +284,7 @@ static unsigned list_queues(const struct fl_meter *meter, struct fl_figures_name
 
         memcpy(names[i].name, queue->name, sizeof queue->name);
         names[i].waiters = queue->waiters;
+        names[i].may_be_longer = queue->since_ms <= meter->inherited_ms;
         if (meter->looked_ms > queue->since_ms)
             names[i].longest_wait_ms = meter->looked_ms - queue->since_ms;
     }

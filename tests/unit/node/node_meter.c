@@ -168,6 +168,38 @@ TEST(a_steady_rate_is_correct_with_and_without_sampling)
     }
 }
 
+/* Ticks each second of this time. Returns how many names are listed then. */
+static unsigned names_after(struct fl_meter *meter, uint64_t from_ms, uint64_t until_ms)
+{
+    struct fl_figures *figures;
+    unsigned n;
+
+    for (uint64_t ms = from_ms; ms <= until_ms; ms += 1000)
+        fl_meter_tick(meter, ms);
+    figures = figures_of(meter);
+    n = figures->n_busiest;
+    free(figures);
+    return n;
+}
+
+TEST(entries_that_a_node_catches_up_on_are_no_traffic)
+{
+    struct fl_meter *meter = fl_meter_new(NULL, 0, key);
+
+    acquire(meter, "replayed", FL_ANS_GRANTED);
+    fl_meter_restart_rates(meter, 10000);
+    assert_int_equal(names_after(meter, 10000, 10000), 0);
+    acquire(meter, "present", FL_ANS_GRANTED);
+    assert_int_equal(names_after(meter, 11000, 20000), 1);
+
+    assert_int_equal(names_after(meter, 80000, 80000), 0); /* the process was frozen */
+    acquire(meter, "missed", FL_ANS_GRANTED);
+    assert_int_equal(names_after(meter, 81000, 86000), 0);
+    acquire(meter, "present", FL_ANS_GRANTED);
+    assert_int_equal(names_after(meter, 87000, 87000), 1);
+    fl_meter_free(meter);
+}
+
 TEST(old_events_fade)
 {
     struct fl_meter *meter = fl_meter_new(NULL, 0, key);
