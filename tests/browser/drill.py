@@ -10,7 +10,8 @@ import subprocess
 import time
 import unittest
 
-from rig import PATIENCE, ROOT, Bed, DiskBed, Prometheus, Redis, can_have_disks, check_daemons, free_address, wait_for
+from rig import (PATIENCE, ROOT, TOOL, Bed, DiskBed, Prometheus, Redis, can_have_disks, check_daemons, free_address, run,
+                 wait_for)
 
 with open(os.path.join(ROOT, "packaging", "monitoring", "dashboard.json")) as grafana:
     PANELS = {panel["title"]: panel for panel in json.load(grafana)["panels"]}
@@ -244,6 +245,75 @@ class RecentPast(Rig):
         self.sees("node-back", main=self.node_row(2, *up), head="3 of 3 voters")
         uptimes = {node["node_id"]: node["uptime_ms"] for node in self.bed.json("status")["nodes"]}
         self.assertEqual(sorted(uptimes, key=uptimes.get), [2, 3, 1])
+
+
+class Restarts(Rig):
+    def restart(self, *nodes):
+        for node in nodes:
+            self.bed.kill(node)
+        for node in nodes:
+            self.bed.start(node)
+
+    def test_a_replayed_log_is_not_shown_as_traffic(self):
+        self.start(Bed(3))
+        follower = min(set(self.bed.nodes) - {self.bed.leader()})
+        self.open(follower)
+        self.sees("quiet", main="No acquires in the last")
+        for _ in range(20):
+            self.hold("settler", "before/1")
+        self.sees("busy", main="Busiest names.*before/1.*Most contended names.*before/1")
+        self.restart(follower)
+        self.sees("replayed", main=r"No acquires in the last \d+ s.*No contention in the last")
+        self.hold("settler", "after/1")
+        self.sees("busy-again", main="Busiest names.*after/1")
+        self.check_page(main="^(?!.*before/1)")
+
+    def test_durations_that_span_an_outage_say_at_least(self):
+        self.start(Bed(1))
+        self.hold("elder", "before/1")
+        self.open(1, "names")
+        self.sees("exact", main="^(?!.*at least).*before/1")
+        self.restart(1)
+        self.bed.leader()
+        self.hold("newcomer", "after/1")
+        self.open(1, "names?name=after/1")
+        self.sees("new-hold", main="^after/1(?:(?!at least).)*before/1.*at least")
+        for page, pattern in {"names?name=before/1": "^before/1.*at least.*History.*at least.*Names.*at least",
+                              "oldest": "before/1.*at least.*after/1(?!.*at least)",
+                              "sessions?search=elder": "elder.*at least.*Locks of this session.*at least",
+                              "sessions?search=newcomer": "^(?!.*at least).*after/1"}.items():
+            self.open(1, page)
+            self.sees("at-least", main=pattern)
+
+    def test_a_wait_that_spans_an_outage_says_at_least(self):
+        self.start(Bed(1))
+        self.hold("elder", "report")
+        stub = self.bed.lock(1)
+        session = stub.create_session(600000, "patient")
+        self.addCleanup(stub.future("Acquire", 600, session_id=session, name="report", request_id=1, wait_ms=500000).cancel)
+        self.open(1, "waits")
+        self.sees("wait", main="^(?!.*at least).*patient")
+        self.restart(1)
+        for page, pattern in {"waits": "patient.*at least", "overview": "Names with waiters.*report.*at least.*Nodes",
+                              "names?name=report": "patient.*at least.*History"}.items():
+            self.open(1, page)
+            self.sees(f"wait-{page[:5]}", main=pattern)
+
+    def test_a_gateway_that_lacks_the_access_document_signs_nobody_out(self):
+        self.start(Bed(3))
+        self.bed.credential = run(TOOL, "init", "--admin", "ops", *self.bed.cluster_options()).stdout.strip()
+        address = free_address()
+        with self.bed.gateway("--http-listen", address, "--rules=cluster"):
+            self.browse(open=f"http://{address}/#sessions", credential=self.bed.credential)
+            self.sees("signed-in", head="ops.*Sign out", main="No open sessions")
+            for node in self.bed.nodes:
+                self.bed.kill(node)
+        with self.bed.gateway("--http-listen", address, "--rules=cluster"):
+            self.sees("no-document", head="no status.*Sign out",
+                      notices="does not know the current access rules.*Start any nodes that are down")
+            for node in self.bed.nodes:
+                self.bed.start(node)
+            self.sees("document-back", head="3 of 3 voters.*ops.*Sign out", age="^$")
 
 
 class StuckJobs(Rig):

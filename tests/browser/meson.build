@@ -1,4 +1,4 @@
-foreach name, program : {'dashboard': 'dashboard', 'deadlock_warnings': 'deadlocks', 'outage_drill': 'drill'}
+foreach name, program : {'dashboard': 'dashboard', 'dashboard_users': 'users', 'deadlock_warnings': 'deadlocks', 'outage_drill': 'drill'}
     test(name, files('run'),
         args: [program],
         env: rig_environment,

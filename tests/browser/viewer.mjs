@@ -2,6 +2,7 @@
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { launch } from "./launch.mjs";
+import { signIn } from "./pages.mjs";
 
 const PATIENCE_MS = 120000;
 const SIZES = { desk: { width: 1280, height: 860 }, phone: { width: 390, height: 844 } };
@@ -23,11 +24,12 @@ function look() {
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { open, click, shoot } = JSON.parse(line), looks = [];
+  const { open, click, credential, shoot } = JSON.parse(line), looks = [];
   for (const [size, page] of Object.entries(pages)) {
     if (open) await page.goto(open);
     // Not click(): on a busy machine, a table is redrawn before it counts as stable.
     if (click) await page.locator("a, button").getByText(click, { exact: true }).first().dispatchEvent("click");
+    if (credential) await signIn(page, credential);
     if (shoot && process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${shoot}-${size}.png` });
     looks.push({ ...await page.evaluate(look), errors });
   }

@@ -1,18 +1,21 @@
 // Polls the node every two seconds, draws the page named in the URL, and runs the actions that the operator confirms.
 import { DeadlockWatch } from "./deadlocks.js";
+import { causeOf, detailsOf, isBadCredential, isDenied, isPassing, reasonOf } from "./failures.js";
 import { Feed } from "./feed.js";
-import { credential, duration, get, getPages, h, post, section, show } from "./page.js";
+import { credential, duration, forgetDenials, get, getPages, h, post, section, show } from "./page.js";
 import { SPAN_S } from "./plot.js";
 import * as views from "./views.js";
 
 const EVERY_MS = 2000;
 const WAITS_EVERY_MS = 2 * EVERY_MS;
 const LOSSES_EVERY_MS = 30000; // each request makes every node search its records
+const PLACEMENT_EVERY_MS = 30000; // for the links to other clusters
 const TICK_MS = 250;
 const PAGE_SIZE = 100;
 const OLDEST = 25;
-// `refusal`: why the user must sign in. Until then the page does not poll: each refused request is a line in the audit log.
-const state = { history: [], refusal: null };
+// `mustSignIn`: nothing is shown without a credential. The page then does not poll: each refused request is a line in the audit log.
+// `signedOut`: why the page has dropped the user's credential.
+const state = { history: [], mustSignIn: false, signedOut: null };
 const main = document.getElementById("main");
 const dialog = document.getElementById("dialog");
 
@@ -32,6 +35,8 @@ const act = {
   prefix: (prefix) => go("names", { prefix, tier: place().query.get("tier") }),
   sessions: (search) => go("sessions", { search }),
   page: (page) => go(place().page, { ...Object.fromEntries(place().query), page }),
+  signIn: () => signIn(),
+  urlOf: (cluster) => views.clusterUrl(feeds.placement.value, cluster),
   force: (name, holder) => confirm("Force release", [
     h("p", {}, h("span", { class: "name" }, name), ` is held by ${holder.client || "(no name)"} with token ${holder.token}. `,
       "The next client in the queue gets the lock at once. The former holder may still be writing: " +
@@ -43,11 +48,18 @@ const act = {
   ], "End the block", (by, reason) => post("AdminService/ForceRelease", { name, token: block.token, by, reason })),
   end: (session) => confirm("End session", [
     h("p", {}, `${session.client || "(no name)"} loses its ${session.holds} locks and ${session.waits} waiting requests at once.`),
+    views.sessionOrigin(session),
     session.is_lease ? h("p", {}, "This is a lease: its holder is not told.") : null,
   ], "End session", (by, reason) => post("AdminService/EndSession", { session_id: session.session_id, by, reason })),
 };
 
 // --- Operator actions ---
+
+function whyNotDone(error, fields) {
+  const label = fields.find((field) => field.id === error.field)?.labels[0].textContent;
+  if (label) return `Correct the field “${label}”: ${error.message}.`;
+  return isPassing(error) ? `Not confirmed: ${causeOf(error)}. The action may still have taken effect.` : `Failed: ${causeOf(error)}.`;
+}
 
 function confirm(title, explanation, verb, run) {
   const by = h("input", { id: "by", maxlength: 128, value: localStorage.getItem("by") || "", autocomplete: "off" });
@@ -66,7 +78,7 @@ function confirm(title, explanation, verb, run) {
       close();
       refresh();
     } catch (error) {
-      result.textContent = `Failed: ${error.message}`;
+      result.textContent = whyNotDone(error, [by, reason]);
     }
   };
   dialog.replaceChildren(h("form", { submit, novalidate: true },
@@ -81,19 +93,23 @@ function confirm(title, explanation, verb, run) {
 
 function signIn() {
   const secret = h("input", { id: "credential", type: "password", autocomplete: "off" });
-  const answer = h("p", { class: "soft", role: "alert" }, "The output of “fencelock credential”. It is kept until you close this tab.");
+  const answer = h("p", { class: "soft", role: "alert" }, "Your team's secret. It is kept until you close this tab.");
   const submit = async (event) => {
     event.preventDefault();
+    const word = secret.value.trim();
+    if (!/^[!-~]+$/.test(word)) {
+      answer.textContent = "Sign-in failed: a credential is one word, as printed by “fencelock team add”.";
+      return;
+    }
     try {
-      if (!/^[!-~]+$/.test(secret.value.trim())) throw new Error("a credential is one word, as printed by “fencelock credential”");
-      credential.set(secret.value.trim());
-      await get("Monitor");
+      await credential.check(word);
+      if (!secret.isConnected) return; // the user has cancelled meanwhile
+      credential.set(word);
       dialog.close();
-      state.refusal = null;
-      refresh();
+      startAfresh();
     } catch (error) {
-      credential.forget();
-      answer.textContent = `Sign-in failed: ${error.message}.`;
+      answer.textContent = isPassing(error) ? `The credential cannot be checked now: ${causeOf(error)}. Try again shortly. ${detailsOf(error)}`
+        : `Sign-in failed: ${causeOf(error)}.`;
     }
   };
   dialog.replaceChildren(h("form", { submit },
@@ -103,18 +119,22 @@ function signIn() {
   secret.focus();
 }
 
-function signInOrOut() {
-  if (!credential.isSet()) return signIn();
+// Also forgets the names that the user has typed or opened.
+function signOut(why = null) {
   credential.forget();
-  location.reload(); // clears the data on the page
+  localStorage.removeItem("by");
+  history.replaceState(null, "", `#${place().page}`);
+  dialog.close();
+  startAfresh(why);
 }
 
 function drawAccount() {
-  const identity = state.refusal ? "" : health.value?.monitor.identity || "";
+  const monitor = feeds.health.value?.monitor, identity = monitor?.identity || "";
+  const hasAccounts = credential.isSet() || (monitor ? monitor.has_rules : reasonOf(feeds.health.error) !== "");
   document.getElementById("identity").textContent = identity;
   document.getElementById("sign").textContent = credential.isSet() ? "Sign out" : "Sign in";
-  document.getElementById("sign").hidden = !credential.isSet() && !state.refusal;
-  document.getElementById("account").hidden = !identity && !credential.isSet() && !state.refusal;
+  document.getElementById("sign").hidden = !hasAccounts;
+  document.getElementById("account").hidden = !identity && !hasAccounts;
 }
 
 // --- Pages: each fetches its data, and returns a function that draws it ---
@@ -144,7 +164,7 @@ const BLOCKS_FETCHED = 20;
 
 // ListWaits omits minimum holds and lock delays, so a queue without a holder gets its `block` from List.
 async function listWaits() {
-  const list = await get("AdminService/ListWaits", { max: 1000 });
+  const list = await get("AdminService/ListWaits", { max: views.WAITS_LISTED_MAX });
   const unheld = views.longestFirst(list.names.filter((queue) => queue.holders.length === 0));
   await Promise.all(unheld.slice(0, BLOCKS_FETCHED).map(async (queue) => {
     const page = await get("LockService/List", { prefix: queue.name, tier: "STRICT", page_size: 1 }).catch(() => null);
@@ -153,14 +173,26 @@ async function listWaits() {
   return list;
 }
 
+// Without a leader, this call waits until it fails.
+const loadPlacement = async () => (feeds.health.value?.status.verdict.leader_id === 0 ? null : get("LockService/GetPlacement"));
+
+// One part of a page: { value }, or { error } if it is not for this user or this cluster. The other parts are then still shown.
+const part = (request) => request.then((value) => ({ value }),
+  (error) => (isDenied(error) || reasonOf(error) === "WRONG_HOME" ? { error } : Promise.reject(error)));
+
+// What a list leaves out, so that an empty one can say what it means.
+function scopeOf(query) {
+  const monitor = feeds.health.value?.monitor;
+  return { prefix: query.get("prefix") || "", isLaterPage: query.has("page"), mayReadAll: monitor?.may_read_all, hasRedis: monitor?.gateway.redis?.length > 0 };
+}
+
 const pages = {
   async overview() {
-    // Without a leader, this call waits until it fails.
-    const isLeaderless = health.value?.status.verdict.leader_id === 0;
-    const placement = isLeaderless ? null : await get("LockService/GetPlacement").catch(() => null);
+    const placement = await loadPlacement().catch(() => null);
     return () => {
+      const { health, deadlocks, busyClients, recentLosses } = feeds;
       const width = Math.max(280, Math.min(main.clientWidth - 40, main.clientWidth >= 900 ? main.clientWidth / 2 - 60 : Infinity));
-      if (health.value) show(main, ...views.overview({ ...health.value, history: state.history, placement, waits: deadlocks.current, clients: busyClients, losses: recentLosses }, act, Math.round(width)));
+      if (health.value) show(main, ...views.overview({ ...health.value, history: state.history, placement, waits: deadlocks, clients: busyClients, losses: recentLosses }, act, Math.round(width)));
     };
   },
   async names(query) {
@@ -170,27 +202,27 @@ const pages = {
         h("option", { value: "" }, "Strict locks"), h("option", { value: "FAST" }, "Fast locks")));
     const listNames = (more) => getPages("LockService/List", { prefix, tier, ...pageOf(query), ...more }, "items", PAGE_SIZE);
     // During a move, show what this node has. The page names the clusters that the list lacks.
-    const list = await listNames().catch((error) => (error.reason === "NAME_MOVING" ? listNames({ stale_ok: true }) : Promise.reject(error)));
+    const list = await part(listNames().catch((error) => (error.reason === "NAME_MOVING" ? listNames({ stale_ok: true }) : Promise.reject(error))));
     // The history first: a hold that has ended there cannot be in the description. Without Redis, each lock is strict.
-    const isStrict = tier === "STRICT" || health.value?.monitor.gateway.redis?.length === 0;
-    const past = name && isStrict ? await get("LockService/History", { name, max: 20 }) : null;
-    const lock = name ? await get("LockService/Describe", { name, tier }) : null;
-    return () => fillFrame([lock && views.described(lock, act), past && views.pastHolds(past, lock)],
-      views.names(lock ? views.withDescribed(list, lock) : list, prefix, act));
+    const isStrict = tier === "STRICT" || feeds.health.value?.monitor.gateway.redis?.length === 0;
+    const { value: past } = name && isStrict ? await part(get("LockService/History", { name, max: 20 })) : {};
+    const { value: lock, error } = name ? await part(get("LockService/Describe", { name, tier })) : {};
+    return () => fillFrame([error ? views.unavailableLock(name, error, act) : lock && views.described(lock, act), past && lock && views.pastHolds(past, lock)],
+      list.error ? [views.unavailable(list.error, act)] : views.names(lock ? views.withDescribed(list.value, lock) : list.value, { ...scopeOf(query), tier }, act));
   },
-  async waits() {
+  async waits(query) {
     const list = await listWaits();
-    return () => show(main, ...views.waits(list, act));
+    return () => show(main, ...views.waits(list, scopeOf(query), act));
   },
-  async oldest() {
+  async oldest(query) {
     const list = await getPages("AdminService/ListHolds", { page_size: OLDEST }, "items", Infinity);
     list.items = list.items.sort((a, b) => a.token - b.token).slice(0, OLDEST);
-    return () => show(main, views.oldest(list, OLDEST, act));
+    return () => show(main, views.oldest(list, OLDEST, scopeOf(query), act));
   },
   async lost(query) {
     frame("Lost locks", "Show", textField("prefix", "Prefix", "Prefix, e.g. invoice/"));
     const list = await get("AdminService/ListLosses", { prefix: query.get("prefix") || "", ...pageOf(query) });
-    return () => fillFrame([], views.losses(list, health.value, act));
+    return () => fillFrame([], views.losses(list, feeds.health.value?.status.cluster, scopeOf(query), act));
   },
   async sessions(query) {
     const search = (query.get("search") || "").trim(), isId = /^s_[0-9a-f]{32}$/.test(search);
@@ -199,85 +231,102 @@ const pages = {
     if (isId) list.next_page_token = "";
     const isOnly = search && list.sessions.length === 1 && !query.has("page");
     const session_id = isId ? search : isOnly ? list.sessions[0].session_id : null;
-    const locks = session_id && await get("AdminService/ListHolds", { session_id, ...pageOf(query) }).catch((error) => {
+    const locks = session_id && await part(get("AdminService/ListHolds", { session_id, ...pageOf(query) })).catch((error) => {
       if (error.reason !== "SESSION_NOT_FOUND") throw error;
       return null;
     });
     const nextLocks = (page) => go("sessions", { search: session_id, page });
-    return () => fillFrame([], [...views.sessions(list, search, act), ...(locks ? views.sessionLocks(locks, { ...act, page: nextLocks }) : [])]);
+    return () => fillFrame([], [...views.sessions(list, search, !isId && query.has("page"), act),
+      ...(locks ? views.sessionLocks(locks, scopeOf(query), { ...act, page: nextLocks }) : [])]);
   },
 };
 
 // --- Polling. The verdict has its own requests, so that a page that waits for a leader does not delay it ---
 
-function addSample(monitor) {
+function addSample({ status, monitor }) {
   const before = state.history.at(-1);
-  if (before && monitor.node && before.node && monitor.node.grants < before.node.grants) state.history = []; // another cluster
+  if (before && before.cluster_id !== status.cluster_id) state.history = [];
   // The node updates its figures five times a second: rates between two close samples would be noise.
   if (before && monitor.now_ms - before.now_ms < EVERY_MS * 0.75) state.history.pop();
-  state.history.push(monitor);
+  state.history.push({ ...monitor, cluster_id: status.cluster_id, leader: status.nodes.find((node) => node.node_id === status.verdict.leader_id) });
   state.history = state.history.filter((m) => monitor.now_ms - m.now_ms <= SPAN_S * 1000);
 }
 
 async function loadHealth() {
-  const status = await get("AdminService/Status", { all_nodes: true }), monitor = await get("Monitor");
-  addSample({ ...monitor, leader: status.nodes.find((node) => node.node_id === status.verdict.leader_id) });
-  return { status, monitor };
+  return { status: await get("AdminService/Status", { all_nodes: true }), monitor: await get("Monitor") };
 }
 
 // Only for administrators: each refused request is a line in the audit log.
 async function loadBusyClients() {
-  return place().page === "overview" && health.current?.monitor.is_admin ? get("AdminService/ListBusyClients") : null;
+  return place().page === "overview" && feeds.health.current?.monitor.is_admin ? get("AdminService/ListBusyClients") : null;
 }
 
 // By the node's clock, because the browser's may be wrong.
 async function loadRecentLosses() {
-  const asked_unix_ms = health.current.monitor.now_ms;
+  const asked_unix_ms = feeds.health.current.monitor.now_ms;
   return { ...await get("AdminService/ListLosses", { since_unix_ms: asked_unix_ms - views.RECENT_MS, page_size: PAGE_SIZE }), asked_unix_ms };
 }
 
-function onAnswer(error) {
-  if (error?.reason?.startsWith("CREDENTIAL_") && !state.refusal) {
-    credential.forget();
-    state.refusal = `Not signed in: ${error.message}.`;
+function onAnswer(feed) {
+  if (!Object.values(feeds).includes(feed)) return; // it was for the previous user, or the previous page
+  if (isBadCredential(feed.error) && credential.isSet()) {
+    signOut(`You were signed out: ${feed.error.message}.`);
+    return;
+  }
+  if (feed === feeds.health && !feed.error) addSample(feed.value);
+  // Any right is enough for the status. Other pages may need more, and say so themselves.
+  if (feed === feeds.health && reasonOf(feed.error) === "CREDENTIAL_MISSING") {
+    state.mustSignIn = true;
+    feed.value = null;
     main.replaceChildren();
-    content.value = null;
-    recentLosses = newRecentLosses(); // the next user may have other rights
-    if (!dialog.open) signIn();
+    if (!dialog.open || !dialog.querySelector("#credential")) signIn();
   }
   isDrawn = false;
   draw();
 }
 
-const deadlockWatch = new DeadlockWatch(WAITS_EVERY_MS);
-
-async function loadDeadlocks() {
+async function loadDeadlocks(watch) {
   const list = await listWaits();
-  return { ...list, lastingCycles: deadlockWatch.lasting(list, performance.now()) };
+  return { ...list, lastingCycles: watch.lasting(list, performance.now()) };
 }
 
-const health = new Feed(EVERY_MS, loadHealth, onAnswer);
-const deadlocks = new Feed(WAITS_EVERY_MS, loadDeadlocks, onAnswer);
-const busyClients = new Feed(EVERY_MS, loadBusyClients, onAnswer);
-const newRecentLosses = () => new Feed(LOSSES_EVERY_MS, loadRecentLosses, onAnswer);
-let content, recentLosses = newRecentLosses(), isDrawn = false;
+// All that the page has fetched for the present user. openPage() adds `content`.
+let feeds, isDrawn = false;
+
+// The next user may have other rights, so nothing that was fetched or requested before may be shown.
+function startAfresh(signedOut = null) {
+  const watch = new DeadlockWatch(WAITS_EVERY_MS);
+  Object.assign(state, { history: [], mustSignIn: false, signedOut });
+  feeds = {
+    health: new Feed(EVERY_MS, loadHealth, onAnswer),
+    deadlocks: new Feed(WAITS_EVERY_MS, () => loadDeadlocks(watch), onAnswer),
+    busyClients: new Feed(EVERY_MS, loadBusyClients, onAnswer),
+    recentLosses: new Feed(LOSSES_EVERY_MS, loadRecentLosses, onAnswer),
+    placement: new Feed(PLACEMENT_EVERY_MS, loadPlacement, onAnswer),
+  };
+  isPressed = false;
+  forgetDenials();
+  openPage();
+}
+
+const frequentFeeds = () => [feeds.health, feeds.content, feeds.deadlocks, feeds.busyClients];
 
 function tick() {
-  if (!document.hidden && !state.refusal) {
-    for (const feed of [health, content, deadlocks, busyClients]) feed.poll();
-    if (place().page === "overview" && health.current) recentLosses.poll();
+  if (!document.hidden && !state.mustSignIn) {
+    for (const feed of frequentFeeds()) feed.poll();
+    if (feeds.health.current) (place().page === "overview" ? feeds.recentLosses : feeds.placement).poll();
   }
   draw();
 }
 
 function refresh() {
-  for (const feed of [health, content, deadlocks, busyClients]) feed.expire();
+  for (const feed of frequentFeeds()) feed.expire();
   tick();
 }
 
 function openPage() {
   const { page, query } = place();
-  content = new Feed(EVERY_MS, () => pages[page](query), onAnswer);
+  feeds.content = new Feed(EVERY_MS, () => pages[page](query), onAnswer);
   main.replaceChildren();
   for (const link of document.querySelectorAll("nav a")) {
     if (link.hash === "#" + page) link.setAttribute("aria-current", "page");
@@ -288,23 +337,19 @@ function openPage() {
 
 // --- Drawing ---
 
-function causeOf(error) {
-  if (!error || error instanceof TypeError || error.name === "TimeoutError") return "this node does not answer";
-  return error.message.split(": retry ")[0]; // that advice is for programs
-}
-
-const isFailing = (feed) => !state.refusal && !feed.current && Boolean(feed.error || feed.value);
+const isFailing = (feed) => !state.mustSignIn && !feed.current && Boolean(feed.error || feed.value);
 
 // The class and the text.
 function headline() {
-  const verdict = health.current?.status.verdict;
-  if (state.refusal) return ["", "not signed in"];
-  if (!verdict) return isFailing(health) ? ["bad", "no answer: state unknown"] : ["", "…"];
+  const { health } = feeds, verdict = health.current?.status.verdict;
+  if (state.mustSignIn) return ["", "not signed in"];
+  if (isDenied(health.error)) return ["bad", "no access: state unknown"];
+  if (!verdict) return isFailing(health) ? ["bad", `${reasonOf(health.error) ? "no status" : "no answer"}: state unknown`] : ["", "…"];
   return [{ ok: "good", warning: "warn" }[verdict.level] || "bad", verdict.summary + (verdict.level === "ok" ? ` · leader: node ${verdict.leader_id}` : "")];
 }
 
 function drawHead() {
-  const [kind, text] = headline(), status = health.value?.status;
+  const [kind, text] = headline(), status = feeds.health.value?.status;
   const where = status ? `cluster ${status.cluster}, ${status.node_id ? `node ${status.node_id}` : "a gateway"}` : "";
   document.getElementById("leader").className = kind;
   show(document.getElementById("leader"), text);
@@ -313,18 +358,22 @@ function drawHead() {
 }
 
 function notices() {
-  if (state.refusal) return [h("p", { class: "notice" }, state.refusal)];
-  if (isFailing(health))
-    return [views.problem({ level: "critical", text: causeOf(health.error), next_step: "Open the dashboard of another node, or run `fencelock status`." })];
-  return views.problems(health.current?.status.verdict.problems || [], deadlocks.current);
+  const { health, deadlocks } = feeds, account = state.signedOut ?? (state.mustSignIn ? "Sign in to see this cluster." : null);
+  const ofAccount = account && h("p", { class: "notice" }, account);
+  if (state.mustSignIn) return [ofAccount];
+  if (!isFailing(health)) return [ofAccount, ...views.problems(health.current?.status.verdict.problems || [], deadlocks.current)];
+  const next_step = isDenied(health.error) ? "Ask an administrator for a right, or sign in with another credential."
+    : `${detailsOf(health.error)} Open the dashboard of another node, or run \`fencelock status\`.`;
+  return [ofAccount, views.problem({ level: "critical", text: causeOf(health.error), next_step })];
 }
 
 function drawAge() {
-  const feed = place().page === "overview" ? health : content, note = document.getElementById("age");
+  const feed = place().page === "overview" ? feeds.health : feeds.content, note = document.getElementById("age");
   const isOld = isFailing(feed), cause = feed.error ? causeOf(feed.error) : "no newer answer has arrived";
   main.classList.toggle("old", isOld && feed.value !== null);
   note.hidden = !isOld;
-  if (isOld) show(note, feed.value ? `The data below is ${duration(1000 * Math.ceil(feed.ageMs / 1000))} old: ${cause}.` : `No data: ${cause}.`);
+  if (isOld) show(note, feed.value ? `The data below is ${duration(1000 * Math.ceil(feed.ageMs / 1000))} old: ${cause}.` : `No data: ${cause}.`,
+    views.remedy(feed.error, act));
 }
 
 // A button that is redrawn between press and release would lose the click.
@@ -339,14 +388,17 @@ function draw() {
   show(document.getElementById("notices"), ...notices());
   drawAge();
   if (dialog.open) return; // the browser can return the focus only to a button that still exists
-  if (!isDrawn && !state.refusal) content.value?.();
+  if (!isDrawn && !state.mustSignIn) feeds.content.value?.();
   isDrawn = true;
 }
 
-dialog.addEventListener("close", draw);
-document.getElementById("sign").addEventListener("click", signInOrOut);
+dialog.addEventListener("close", () => {
+  if (!dialog.open) dialog.replaceChildren(); // it has a secret, or a lock's name
+  draw();
+});
+document.getElementById("sign").addEventListener("click", () => (credential.isSet() ? signOut() : signIn()));
 document.addEventListener("visibilitychange", tick);
 window.addEventListener("hashchange", openPage);
 window.addEventListener("resize", () => { isDrawn = false; });
 setInterval(tick, TICK_MS);
-openPage();
+startAfresh();

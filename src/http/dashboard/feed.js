@@ -16,7 +16,7 @@ export class Feed {
   /**
    * @param {number} everyMs
    * @param {() => Promise<T>} load
-   * @param {(error: unknown) => void} onAnswer
+   * @param {(feed: Feed<T>) => void} onAnswer
    */
   constructor(everyMs, load, onAnswer) {
     this.everyMs = everyMs;
@@ -52,6 +52,6 @@ export class Feed {
       this.error = error;
     }
     this.#isBusy = false;
-    this.onAnswer(this.error);
+    this.onAnswer(this);
   }
 }

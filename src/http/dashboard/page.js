@@ -1,5 +1,6 @@
 // Shared by all views: elements, API calls, number formats. Strings from the cluster become text nodes only: a lock name
 // may contain HTML.
+import { CallError, isDenied } from "./failures.js";
 
 export function h(tag, attributes = {}, ...children) {
   const svg = ["svg", "path", "line", "text"].includes(tag);
@@ -12,36 +13,47 @@ export function h(tag, attributes = {}, ...children) {
   return element;
 }
 
-class CallError extends Error {
-  constructor({ message, reason }) {
-    super(message);
-    this.reason = reason;
-  }
+async function readResponse(response) {
+  const document = (response.headers.get("Content-Type") || "").includes("json") ? await response.json() : null;
+  if (response.ok && document) return document;
+  // A reverse proxy answers with its own page, or its own JSON, when the node is down.
+  throw new CallError(document?.error?.reason ? document.error
+    : { message: `a proxy answers in place of this node, with HTTP status ${response.status}` });
 }
 
-async function readResponse(response) {
-  // A reverse proxy answers with its own page when the node is down.
-  if (!(response.headers.get("Content-Type") || "").includes("json"))
-    throw new Error(`a proxy answers in place of this node, with HTTP status ${response.status}`);
-  const document = await response.json();
-  if (!response.ok) throw new CallError(document.error);
-  return document;
-}
+const authorization = (secret) => (secret ? { Authorization: `Bearer ${secret}` } : {});
 
 // Needed when the cluster has access rules. The browser forgets it when the tab is closed.
 export const credential = {
   set: (value) => sessionStorage.setItem("credential", value),
   forget: () => sessionStorage.removeItem("credential"),
   isSet: () => sessionStorage.getItem("credential") !== null,
-  headers() {
-    const value = sessionStorage.getItem("credential");
-    return value ? { Authorization: `Bearer ${value}` } : {};
-  },
+  headers: () => authorization(sessionStorage.getItem("credential")),
+  // Fails unless the node accepts this secret.
+  check: (secret) => fetchJson("/v1/Monitor", authorization(secret)),
 };
 
+const fetchJson = async (url, headers) => readResponse(await fetch(url, { headers, cache: "no-store", signal: AbortSignal.timeout(8000) }));
+
+// Each denied request is a line in the audit log, so the page repeats it only after this time.
+const DENIAL_KEPT_MS = 30000;
+let denials = new Map();
+
+export function forgetDenials() {
+  denials = new Map();
+}
+
 export async function get(path, query = {}) {
-  const text = new URLSearchParams(query).toString();
-  return readResponse(await fetch(`/v1/${path}${text ? "?" + text : ""}`, { headers: credential.headers(), cache: "no-store", signal: AbortSignal.timeout(8000) }));
+  const text = new URLSearchParams(query).toString(), url = `/v1/${path}${text ? "?" + text : ""}`;
+  const ofThisUser = denials; // another user may have signed in when the answer arrives
+  if (ofThisUser.has(url)) throw ofThisUser.get(url);
+  return fetchJson(url, credential.headers()).catch((error) => {
+    if (isDenied(error)) {
+      ofThisUser.set(url, error);
+      setTimeout(() => ofThisUser.delete(url), DENIAL_KEPT_MS);
+    }
+    throw error;
+  });
 }
 
 // A page of a list can be empty without being the last. Joins pages until there are `wanted` items in the field `key`.
@@ -93,22 +105,38 @@ export function table(allColumns, rows, empty) {
   return h("table", { class: columns.length > 3 ? "cards" : undefined },
     h("thead", {}, h("tr", {}, columns.map(([title, , kind]) => h("th", { class: kind }, title)))),
     h("tbody", {}, rows.map((row) => h("tr", {}, columns.map(([title, cell, kind]) =>
-      h("td", { class: kind, "data-label": title }, cell(row) ?? (title ? "–" : "")))))));
+      tableCell(title, kind, cell(row) ?? (title ? "–" : "")))))));
+}
+
+// A cell with a long word may break it anywhere, so that the other columns keep their words whole.
+function tableCell(title, kind, content) {
+  const cell = h("td", { class: kind, "data-label": title }, content);
+  if (!kind && /\S{13}/.test(cell.textContent)) cell.className = "long";
+  return cell;
 }
 
 export function section(title, ...children) {
   return h("section", {}, h("h2", {}, title), ...children);
 }
 
-// Replaces the element's content only if it changed, so that the user's text selection and focus stay.
+// What a control does, wherever its row has moved to. A button that destroys something names its target in `data-target`.
+function purposeOf(control) {
+  const firstCell = control.closest("tr")?.firstElementChild.textContent;
+  return JSON.stringify([control.textContent, control.title, control.dataset.target ?? [firstCell, control.closest("td")?.dataset.label]]);
+}
+
+// Replaces the element's content only if it changed, so that the user's text selection and focus stay. If the focused control
+// is gone, no other control gets the focus: the user may be about to press Enter.
 export function show(element, ...children) {
   const next = h("div", {}, ...children), controls = () => [...element.querySelectorAll("a, button, input")];
-  const focused = controls().indexOf(document.activeElement);
   if (element.innerHTML === next.innerHTML) return;
+  const purpose = controls().includes(document.activeElement) ? purposeOf(document.activeElement) : null;
+  const twins = () => controls().filter((control) => purposeOf(control) === purpose);
+  const place = purpose && twins().indexOf(document.activeElement); // a name can be in several tables
   const ids = () => [...element.querySelectorAll(".id")];
   const selected = getSelection().isCollapsed ? null : ids().find((id) => getSelection().containsNode(id, true));
   element.replaceChildren(...next.childNodes);
   const same = selected && ids().find((id) => id.textContent === selected.textContent);
   if (same) getSelection().selectAllChildren(same); // the user is about to copy it
-  if (focused >= 0) (controls()[focused] || controls().at(-1) || element.closest("main"))?.focus({ preventScroll: true });
+  if (purpose) (twins()[place] || twins()[0] || element.closest("main"))?.focus({ preventScroll: true });
 }
