@@ -10,8 +10,8 @@ import subprocess
 import time
 import unittest
 
-from rig import (PATIENCE, ROOT, TOOL, Bed, DiskBed, Prometheus, Redis, can_have_disks, check_daemons, free_address, run,
-                 wait_for)
+from rig import (PATIENCE, ROOT, TOOL, Bed, DiskBed, Prometheus, Redis, can_have_disks, check_daemons, free_address,
+                 run, wait_for)
 
 with open(os.path.join(ROOT, "packaging", "monitoring", "dashboard.json")) as grafana:
     PANELS = {panel["title"]: panel for panel in json.load(grafana)["panels"]}
@@ -290,7 +290,8 @@ class Restarts(Rig):
         self.hold("elder", "report")
         stub = self.bed.lock(1)
         session = stub.create_session(600000, "patient")
-        self.addCleanup(stub.future("Acquire", 600, session_id=session, name="report", request_id=1, wait_ms=500000).cancel)
+        wait = stub.future("Acquire", 600, session_id=session, name="report", request_id=1, wait_ms=500000)
+        self.addCleanup(wait.cancel)
         self.open(1, "waits")
         self.sees("wait", main="^(?!.*at least).*patient")
         self.restart(1)
