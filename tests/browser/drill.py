@@ -353,7 +353,8 @@ class StuckJobs(Rig):
         self.stub.Acquire(session_id=self.stub.create_session(5000, "crashed", lock_delay_ms=600000), name="printer")
         self.queue("transfer", locks=[{"name": "account"}, {"name": "deploy"}])
         self.open(1, "names?name=gpu")
-        self.sees("slots", main=r"trainer\s+0\s.*cron\s+minimum hold\s+1\s.*transfer \(reserved.*crashed \(lock delay")
+        self.sees("slots", main=r"trainer\s+127\.0\.0\.1:\d+\s+0\s.*cron\s+minimum hold\s+1\s"
+                                r".*transfer \(reserved.*crashed \(lock delay")
         self.browse(click="account")
         self.sees("reserved", main=r"transfer\s+reserved for a set\s+deploy")
         self.browse(click="deploy")
