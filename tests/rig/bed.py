@@ -48,6 +48,7 @@ class Bed:
         self.box = Netbox(nodes + client_hosts, os.path.join(self.dir, "box")) if netbox else None
         self.certs = certs
         self.nodes, self.hosts, self.peer_ports, self.grpc_ports, self.stubs = {}, {}, {}, {}, {}
+        self.earlier_stubs = []  # from before a restart; a test may still use them
         for _ in range(nodes):
             self.new_node()
         self.http = {i: free_address() for i in self.nodes if http}
@@ -83,7 +84,7 @@ class Bed:
         return self
 
     def __exit__(self, *_):
-        for stub in self.stubs.values():
+        for stub in *self.stubs.values(), *self.earlier_stubs:
             stub.close()
         for i, node in self.nodes.items():
             if node.process is not None:
@@ -142,6 +143,8 @@ class Bed:
     def start(self, i, *more):
         self.spawn(i, *more)
         self.nodes[i].process.await_ready()
+        if i in self.stubs:  # grpcio notices a dead connection only when a call fails on it
+            self.earlier_stubs.append(self.stubs.pop(i))
 
     def gateway(self, *options, **more):
         """A gateway that is no node. The caller ends it."""
@@ -204,7 +207,7 @@ class Bed:
         from .calls import Stub  # only now: not every user of a bed has grpcio
         if i not in self.stubs:
             self.stubs[i] = Stub(f"{self.hosts[i]}:{self.grpc_ports[i]}", self.credential,
-                                 self.certs.credentials("tester") if self.certs else None)
+                                 self.certs.credentials("tester") if self.certs else None, own_connection=True)
         return self.stubs[i]
 
     def endpoints(self, ids=None):

@@ -17,10 +17,12 @@ with tempfile.TemporaryDirectory(prefix="fl-stubs-") as directory:
 class Stub:
     """Calls of LockService and AdminService by name: stub.Acquire(name="L", ...)."""
 
-    def __init__(self, address, credential=None, tls=None, user_agent=None):
-        """`credential` is a bearer token, `tls` grpcio's word for certificates."""
+    def __init__(self, address, credential=None, tls=None, user_agent=None, own_connection=False):
+        """`credential` is a bearer token, `tls` grpcio's word for certificates. Without `own_connection`, grpcio
+        shares one connection among all stubs of an address."""
         options = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 500)]
         options += [("grpc.enable_http_proxy", 0)]  # no_proxy does not list the addresses in network namespaces
+        options += [("grpc.use_local_subchannel_pool", 1)] if own_connection else []
         options += [("grpc.primary_user_agent", user_agent)] if user_agent else []
         self.metadata = [("authorization", f"Bearer {credential}")] if credential else None
         self.channel = grpc.secure_channel(address, tls, options) if tls else grpc.insecure_channel(address, options)

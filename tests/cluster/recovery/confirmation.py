@@ -7,7 +7,7 @@ import unittest
 
 import grpc
 
-from rig import PATIENCE, Bed, Certs, ask_http, wait_for
+from rig import Bed, Certs, ask_http, wait_for
 from rig.calls import Stub, error_of
 from cluster.placement.placement_procedures import Operator, token
 
@@ -15,7 +15,9 @@ REPLACED = "was replaced or removed"
 
 
 def refusal(stub, name):
-    return error_of(lambda: stub.Acquire(name=name, lease_ms=1000))[1]
+    """None only for a grant."""
+    code, reason, _ = error_of(lambda: stub.Acquire(name=name, lease_ms=1000))
+    return None if code == grpc.StatusCode.OK else reason or code.name
 
 
 def listing(asked, about, node=1):
@@ -240,7 +242,6 @@ class Restarts(Operator):
         wait_for(lambda: all("granting nothing" in us.log(node) for node in us.nodes), "the silence of eu")
         for node in us.nodes:
             self.await_ready(us, node)
-        grpc.channel_ready_future(us.lock(1).channel).result(PATIENCE)  # it pauses before it reconnects
         self.assertEqual(refusal(us.lock(1), "us/job"), "NO_LEADER")
         self.do("fencelock placement replace eu eu-1:3362 --endpoints us-1:3362 --old-ttl 0")
         token(us, "us/job")
