@@ -105,6 +105,7 @@ struct model {
     struct block blocks[CLAIMS_MAX];
     size_t n_claims, n_blocks; /* the rest was never used */
     uint16_t level;
+    bool has_document; /* then no rules file counts */
     uint32_t lease_max_ms;
     bool has_deferred;
     uint64_t now_ms, next_order, deaths, grants, rules_serial;
@@ -1405,12 +1406,27 @@ static void apply_rules(struct model *m, const struct fl_command *c)
 {
     bool is_same = c->serial == m->rules_serial && fl_str_equal(c->rules, m->rules);
 
-    if (c->serial > m->rules_serial || continues_rules(m, c)) {
+    if (m->has_document) {
+        is_same = false;
+    } else if (c->serial > m->rules_serial || continues_rules(m, c)) {
         m->rules_serial = c->serial;
         m->rules = c->rules;
         is_same = true;
     }
     answer(m, c, is_same ? FL_ANS_OK : FL_ANS_OLD_RULES, 0);
+}
+
+/* Only the rules of a document decide anything here. */
+static void apply_document(struct model *m, const struct fl_command *c)
+{
+    bool is_next = c->replaces == m->rules_serial;
+
+    if (is_next) {
+        m->has_document = true;
+        m->rules_serial = c->serial;
+        m->rules = c->rules;
+    }
+    answer(m, c, is_next ? FL_ANS_OK : FL_ANS_OLD_RULES, 0);
 }
 
 static void apply(struct model *m, uint64_t term, const struct fl_command *c)
@@ -1426,6 +1442,8 @@ static void apply(struct model *m, uint64_t term, const struct fl_command *c)
         answer(m, c, FL_ANS_OK, 0);
     } else if (c->type == FL_CMD_SET_RULES) {
         apply_rules(m, c);
+    } else if (c->type == FL_CMD_SET_ACCESS) {
+        apply_document(m, c);
     } else if (c->type == FL_CMD_OPEN_SESSION) {
         apply_open(m, s, c);
     } else if (c->type == FL_CMD_EXPIRE_SESSION && c->term != term) {

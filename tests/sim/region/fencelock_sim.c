@@ -114,7 +114,7 @@ static void usage(void)
     fprintf(stderr,
             "usage: fencelock-sim SEED [--seeds N | --seconds REAL | --hours VIRTUAL]\n"
             "                          [--plot "
-            "faults|operator|placement|succession|fast|liveness|zones|copies]\n"
+            "faults|operator|placement|succession|fast|liveness|zones|copies|teams]\n"
             "                          [--kinds] [--trace] [--quiet] [--twice] [--transitions]\n"
             "                          [--ledger FILE --commit ID] [--bug NAME]\n"
             "       fencelock-sim --bugs [PREFIX] [--seeds N]\n");

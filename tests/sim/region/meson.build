@@ -4,7 +4,7 @@ region_sources = files(
     'gateway_host_rpc.c', 'linear.c', 'liveness.c', 'look.c', 'losses.c', 'net.c', 'observer.c', 'phases.c', 'process.c',
     'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rights.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
     'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'successions.c', 'tables.c', 'tool.c',
-    'zones.c', 'blame.c', 'copies.c',
+    'zones.c', 'blame.c', 'copies.c', 'documents.c',
     'fast_caller.c', 'fast_outages.c', 'fast_queue.c', 'fast_tier.c', 'redis.c', 'redis_conn.c', 'redis_lua.c')
 region_recovery = []
 foreach name : ['confirmation', 'restore_state', 'succession', 'survivor']
@@ -53,10 +53,10 @@ test('fencelock_sim_fresh', fencelock_sim, args: ['fresh', '--seeds', '200', '--
 test('fencelock_sim_transitions', fencelock_sim, args: ['1', '--seeds', '400', '--kinds', '--transitions', '--quiet'], suite: ['sim', 'long'], timeout: 900)
 test('fencelock_sim_successions', fencelock_sim, args: ['1', '--plot', 'succession', '--seeds', '36', '--quiet'], suite: 'sim', timeout: 600)
 test('fencelock_sim_fast', fencelock_sim, args: ['1', '--plot', 'fast', '--seeds', '20', '--quiet'], suite: 'sim', timeout: 600)
-foreach plot : ['operator', 'placement', 'liveness', 'zones', 'copies']
+foreach plot : ['operator', 'placement', 'liveness', 'zones', 'copies', 'teams']
     test('fencelock_sim_' + plot, fencelock_sim, args: ['1', '--plot', plot, '--seeds', '16', '--quiet'], suite: 'sim', timeout: 600)
 endforeach
-foreach plot : ['operator', 'placement', 'fast', 'liveness', 'zones', 'copies']
+foreach plot : ['operator', 'placement', 'fast', 'liveness', 'zones', 'copies', 'teams']
     test('fencelock_sim_' + plot + '_long', fencelock_sim, args: ['fresh', '--plot', plot, '--seeds', '300', '--quiet'], suite: ['sim', 'long'], timeout: 1200)
 endforeach
 # The faults end while a node is stopped, and the timer for its questions to other clusters must wake with it.
@@ -79,7 +79,7 @@ endforeach
 test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders, suite: ['bugs', 'long'], timeout: 2400)
 # Those of operators, zones and fast locks that no story has, and that the first seeds find.
 foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS', 'FAILOVER_ONE_AT_A_TIME',
-        'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT', 'LOSS_', 'MEMBER_COPY_']
+        'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT', 'LOSS_', 'MEMBER_COPY_', 'DOCUMENT_']
     test('fencelock_sim_' + prefix.to_lower().strip('_'), fencelock_sim, args: ['--bugs', prefix], suite: 'bugs', timeout: 600)
 endforeach
 

@@ -9,9 +9,10 @@
 struct process {
     struct timeline *time;
     struct net *net;
-    unsigned number;      /* index in the network's table */
-    char name[16];        /* "node 3" */
-    const char *identity; /* that its certificate proves; NULL: it has none */
+    unsigned number;           /* index in the network's table */
+    char name[16];             /* "node 3" */
+    const char *identity;      /* that its certificate proves; NULL: it has none */
+    const char *authorization; /* the header of its calls; NULL: none */
     bool is_up;
     uint64_t life;
     uint64_t rate_ppm, offset_ms; /* its clock */

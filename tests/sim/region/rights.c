@@ -5,8 +5,7 @@
 #include "fake_system.h"
 #include "wish.h"
 
-#define GUEST_NAMES 4
-#define CHOICES     (1U << GUEST_NAMES)
+#define CHOICES (1U << RIGHTS_GUEST_NAMES)
 
 static struct fl_rules *rules_new(uint64_t serial, unsigned names)
 {
@@ -15,7 +14,7 @@ static struct fl_rules *rules_new(uint64_t serial, unsigned names)
 
     fl_access_rule_put(&bytes,
                        &(struct fl_access_rule){FL_STR(RIGHTS_TEAM), FL_STR(""), FL_RIGHTS_ALL});
-    for (unsigned name = 0; name < GUEST_NAMES; name++)
+    for (unsigned name = 0; name < RIGHTS_GUEST_NAMES; name++)
         if ((names >> name & 1) != 0)
             fl_access_rule_put(&bytes, &(struct fl_access_rule){FL_STR(RIGHTS_GUEST),
                                                                 fl_str_from(wish_name(name)),
@@ -74,13 +73,13 @@ bool rights_allow(const struct fl_machine *machine, const struct fl_effect *gran
 
 struct fl_str rights_keep(struct fl_str bytes)
 {
-    static struct fl_rules *kept[CHOICES];
+    static struct fl_rules *kept[2 * CHOICES]; /* of files, and of documents */
 
-    for (unsigned names = 0; names < CHOICES; names++) {
-        if (kept[names] == NULL)
-            kept[names] = rules_new(1, names);
-        if (fl_str_equal(fl_rules_bytes(kept[names]), bytes))
-            return fl_rules_bytes(kept[names]);
+    for (unsigned i = 0; i < 2 * CHOICES; i++) {
+        if (kept[i] == NULL)
+            FL_REQUIRE(fl_rules_new(1, bytes, &kept[i]) == FL_OK);
+        if (fl_str_equal(fl_rules_bytes(kept[i]), bytes))
+            return fl_rules_bytes(kept[i]);
     }
     FL_UNREACHABLE();
 }

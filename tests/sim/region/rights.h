@@ -10,6 +10,7 @@
 
 #define RIGHTS_TEAM         "team"
 #define RIGHTS_GUEST        "guest"
+#define RIGHTS_GUEST_NAMES  4
 #define RIGHTS_VERSIONS_MAX 512
 
 /* Each version of the rules file in a world; gateways borrow them. */

@@ -7,6 +7,7 @@
 
 #include "base/alloc.h"
 #include "copies.h"
+#include "documents.h"
 #include "fake_system.h"
 #include "fast_tier.h"
 #include "liveness.h"
@@ -23,8 +24,8 @@ static const char *const fault_names[] = {
 
 _Static_assert(CHECKER_HOLD_STATES == FL_HOLD_ENDED + 1, "the checker counts each state");
 
-const char *const plot_names[PLOTS] = {"faults", "operator", "placement", "succession",
-                                       "fast",   "liveness", "zones",     "copies"};
+const char *const plot_names[PLOTS] = {"faults",   "operator", "placement", "succession", "fast",
+                                       "liveness", "zones",    "copies",    "teams"};
 
 enum plot seed_plot(uint64_t seed)
 {
@@ -37,7 +38,7 @@ enum plot seed_plot(uint64_t seed)
     if (seed % 12 == 8)
         return PLOT_ZONES;
     if (seed % 24 == 2)
-        return PLOT_COPIES;
+        return seed % 48 == 2 ? PLOT_COPIES : PLOT_TEAMS;
     return seed % 6 == 0 ? PLOT_OPERATOR : seed % 6 == 3 ? PLOT_PLACEMENT : PLOT_FAULTS;
 }
 
@@ -78,6 +79,10 @@ static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
     }
     if (plot == PLOT_COPIES) {
         copies_play(world);
+        return;
+    }
+    if (plot == PLOT_TEAMS) {
+        documents_play(world);
         return;
     }
     if (plot == PLOT_FAULTS) {

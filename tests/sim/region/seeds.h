@@ -14,6 +14,7 @@ enum plot {
     PLOT_LIVENESS,   /* a minority has faults for good: liveness.h */
     PLOT_ZONES,      /* a minority goes silent, and no client may notice: zones.h */
     PLOT_COPIES,     /* the first node returns from an old image: copies.h */
+    PLOT_TEAMS,      /* the phases of PLOT_FAULTS, while the access document changes: documents.h */
     PLOTS,
 };
 extern const char *const plot_names[PLOTS];

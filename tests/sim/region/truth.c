@@ -147,7 +147,7 @@ static void note_commands(struct truth *t, const struct fl_batch *batch)
 
         if (ms > t->longest_ms && c->type != FL_CMD_SET_LEASE_MAX)
             t->longest_ms = ms;
-        if (c->type == FL_CMD_SET_RULES)
+        if (c->type == FL_CMD_SET_RULES || c->type == FL_CMD_SET_ACCESS)
             c->rules = rights_keep(c->rules);
         if (c->type == FL_CMD_SET_PLACEMENT) {
             model_free(t->model);

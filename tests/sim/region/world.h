@@ -49,6 +49,7 @@
     X(REMOVED, "a node is removed")                                                                \
     X(HANDED_OVER, "a leader transfers leadership")                                                \
     X(FORCED, "an operator releases a lock")                                                       \
+    X(DOCUMENT, "an administrator changes the access document")                                    \
     X(RESTORED, "all disks are lost, and a backup is restored")                                    \
     X(CUT_REGION, "a region is disconnected from the others")                                      \
     X(DISK_LOST, "a node loses its disk")                                                          \
