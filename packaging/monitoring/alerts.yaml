@@ -373,8 +373,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Gateways of cluster {{ $labels.job }} each lock in a Redis of their own
-          description: Each can grant the same fast lock. `fencelock status` names them.
+          summary: Gateways of cluster {{ $labels.job }} each reach a Redis of their own
+          description: All gateways refuse fast locks. `fencelock status` names them.
           verdict: REDIS_NOT_SHARED
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
 

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/assert.h"
 #include "base/log.h"
@@ -162,16 +161,6 @@ bool fl_fast_link_setting(const struct fl_fast_link *link, char text[FL_REDIS_SE
     return is_known;
 }
 
-/* Returns a hash of this host's name, to stand in for the ID of a local Redis server that does not
- * report one. On the same host, a loopback address leads to the same server. */
-static uint64_t hash_of_host(void)
-{
-    char host[128] = "";
-
-    (void)gethostname(host, sizeof host - 1);
-    return fl_fast_hash_of(fl_str_from(host));
-}
-
 uint64_t fl_fast_link_local_servers(const struct fl_fast_link *link)
 {
     struct fl_fast_server server;
@@ -180,9 +169,9 @@ uint64_t fl_fast_link_local_servers(const struct fl_fast_link *link)
     for (size_t i = 0; fl_fast_server(link->fast, i, &server); i++) {
         if (!server.is_local)
             continue;
-        if (!server.is_ready)
+        if (!server.is_ready || server.run_id == 0)
             return 0;
-        sum += server.run_id != 0 ? server.run_id : hash_of_host();
+        sum += server.run_id;
     }
     return sum;
 }

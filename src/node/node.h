@@ -35,7 +35,7 @@
  *   N12 One Redis setting counts: at first that of the oldest gateway that has one. Another follows
  *       only when no gateway has had it for 10 s, and for the TTL of each marked session.
  *       While one counts, no strict lock replaces a fast one. The leader ends those that did,
- *       as an operator would.
+ *       as an operator would. Gateways that reach different servers by it all refuse.
  *   N13 An identity that sends little passes the queue of entries, but never its own earlier
  *       commands, nor those of the leader about its session (fair_share.c). */
 #ifndef FL_NODE_NODE_H

@@ -198,7 +198,7 @@ class OneRedis(Holders):
         tags = [server("ZCARD", "fencelock:strict") for server in (self.redis, other)]
         self.assertEqual(tags, [1, 0])
 
-    def test_status_warns_if_one_name_leads_to_two_servers_but_not_if_proxies_lead_to_one(self):
+    def test_gateways_refuse_if_one_name_leads_to_two_servers_but_not_if_proxies_lead_to_one(self):
         ways = {i: self.enterContext(Proxy(self.redis.address)) for i in self.bed.nodes}
         self.bed.options = []
         self.bed.http = {i: free_address() for i in self.bed.nodes}
@@ -208,12 +208,19 @@ class OneRedis(Holders):
         def warns():
             return "same Redis server at their loopback address" in self.bed.tool("status", check=False).stdout
 
+        def refuses(node):
+            done = self.bed.tool("run", "--tier", "fast", "L", "--", "true", ids=[node], check=False)
+            return done.returncode != 0 and ("different servers at one loopback address" in done.stderr or None)
+
         for server, is_split in (self.enterContext(Redis()), True), (self.redis, False):
             ways[3].target = server.address
             ways[3].disconnect()
             wait_for(lambda: warns() == is_split, "the verdict to follow")
             wait_for(lambda: metrics(self.bed.http[self.bed.leader()])["fencelock_redis_not_shared"] == is_split,
                      "the metric to follow")
+            for node in self.bed.nodes:
+                wait_for(lambda: refuses(node) == is_split, f"gateway {node} to follow")
+            self.bed.tool("run", "strict", "--", "true")
         time.sleep(4)  # the leader ignores a report for 3 s
         self.assertFalse(warns())
 

@@ -114,8 +114,8 @@ TEST(local_servers_are_identified_all_together_or_not_at_all)
     servers[2] = (struct fl_fast_server){.is_local = true, .is_ready = true, .run_id = 7};
     assert_int_equal(fl_fast_link_local_servers(&fast_link), 5 + 7);
     servers[2].run_id = 0;
-    assert_int_not_equal(fl_fast_link_local_servers(&fast_link), 5);
-    servers[2].is_ready = false;
+    assert_int_equal(fl_fast_link_local_servers(&fast_link), 0);
+    servers[2] = (struct fl_fast_server){.is_local = true, .run_id = 7};
     assert_int_equal(fl_fast_link_local_servers(&fast_link), 0);
 }
 
