@@ -1,7 +1,8 @@
-"""One team among 150 floods the cluster: the effect of its own rate limit, and the cost of counting each client."""
+"""Many teams on one cluster: what a flood does to the others, and what it costs to know and count each team."""
+import hashlib
 import math
 import shutil
-import signal
+import ssl
 import statistics
 import time
 from argparse import Namespace
@@ -20,6 +21,7 @@ from .servers import IDENTITIES, Nodes, certificates
 FLOODER = "flooder"
 FLOOD_SESSIONS = 8
 LIMIT = 20  # acquires a second
+FEW_TEAMS = 3
 
 
 def certificate_of_flooder(certs: Any) -> str:
@@ -29,12 +31,6 @@ def certificate_of_flooder(certs: Any) -> str:
     for suffix in ".crt", ".key":
         shutil.copy(certs.path(FLOODER, suffix), directory / f"{IDENTITIES[0]}{suffix}")
     return str(directory)
-
-
-def reload(nodes: Nodes, config: str, setting: str) -> None:
-    rig.replace_file(config, setting)
-    for node in nodes.nodes.values():
-        node.process.send_signal(signal.SIGHUP)
 
 
 def busiest_client(nodes: Nodes) -> str | None:
@@ -60,36 +56,85 @@ def measure(options: Namespace, load: Load, kind: str, pace: int) -> Figures:
 
 @scenario(None, seconds=3, rounds=3, sessions=149, rate=1000, parts="polite-flood,flood")
 def teams(options: Namespace) -> None:
-    """the other teams' median latency: calm, while one team floods at the peak rate, and after it is limited"""
+    """the other teams' latency: calm, while one team floods at the peak rate, and after it is limited"""
     with certificates(True, [FLOODER, *IDENTITIES[:options.sessions]]) as certs, ExitStack() as stack:
-        config = f"{certs.dir}/limits.conf"
-        rig.replace_file(config, "")
         with running_on(NODE_PROCESSORS):
-            nodes = stack.enter_context(Nodes(3, certs=certs, options=["--config", config]))
+            nodes = stack.enter_context(Nodes(3, certs=certs))
+        nodes.tool("access", "import")
+        nodes.tool("team", "add", FLOODER, "--no-secret")
         with running_on(LOAD_PROCESSORS):
             others = Load(nodes, options.sessions, ttl_ms_of(options))
             flooder = Load(nodes, FLOOD_SESSIONS, ttl_ms_of(options), through=nodes.leader_first()[1:],
                            only_certificate=certificate_of_flooder(certs))
         peak = max(1000, round(measure(options, flooder, "closed", PEAK_IN_FLIGHT)["operations/s"] / 2))
 
-        def median_ms() -> float:
-            return float(measure(options, others, "open", options.rate)["p50 ms"]) or math.inf  # no grant at all
+        def latency() -> Figures:
+            """The generator fails if one of these acquires does. A flood is meant to overload the machine, so the
+            p99 counts even then."""
+            figures = measure(options, others, "open", options.rate)
+            return figures | {"p50 ms": figures["p50 ms"] or math.inf}  # no grant at all
 
         for kind in options.parts.split(","):
             ratios = []
             for _ in range(options.rounds):
-                reload(nodes, config, "")
-                calm = median_ms()
+                nodes.tool("team", "limit", FLOODER, "acquires=0")
+                calm = latency()
                 flooder.begin(kind, ENDLESS, peak)
-                flooded = median_ms()
+                flooded = latency()
                 rig.wait_for(lambda: busiest_client(nodes) == FLOODER, "`top` to name the team that floods")
-                reload(nodes, config, f"identity_acquires = {FLOODER}={LIMIT}")
+                nodes.tool("team", "limit", FLOODER, f"acquires={LIMIT}")
                 rig.wait_for(lambda: is_slowed(flooder), "the limit to apply, and the flood's backlog to end")
-                limited = median_ms()
+                limited = latency()
                 flooder.stop()
-                ratios.append(share(limited, calm))
-                print(f"{kind} of {peak:,}/s: p50 {calm:.2f} ms calm, {flooded:.2f} flooded, {limited:.2f} limited")
+                ratios.append(share(limited["p50 ms"], calm["p50 ms"]))
+                print(f"{kind} of {peak:,}/s:")
+                for title, figures in ("calm", calm), ("flooded", flooded), ("limited", limited):
+                    print(f"    {title}: p50 {figures['p50 ms']:.2f} ms, p99 {figures['tail ms']:.2f} ms")
             print(f"{kind}: with the limit, {statistics.median(ratios):.2f} of the calm median")
+
+
+def apply_teams(nodes: Nodes, count: int) -> None:
+    """Each team has a rule, a secret and limits."""
+    lines = ["tester all *"]
+    for team in (f"service-{i:03}" for i in range(count)):
+        lines += [f"{team} acquire,read,watch {team}/", f"{team} sha256:{hashlib.sha256(team.encode()).hexdigest()}",
+                  f"{team} limit holds=1000000 sessions=1000"]
+    document = Path(nodes.dir, "access")
+    document.write_text("\n".join(lines) + "\n")
+    nodes.tool("access", "apply", document, "--replaces", nodes.json("access", "show")["serial"])
+
+
+def seconds_to_add(nodes: Nodes, team: str) -> float:
+    """From the start of the command until each node admits the new secret."""
+    tls = ssl.create_default_context(cafile=nodes.certs.ca)
+    began = time.monotonic()
+    headers = {"Authorization": f"Bearer {nodes.tool('team', 'add', team).stdout.strip()}"}
+    for address in nodes.http.values():
+        def admits(address: str = address) -> bool:
+            return bool(rig.ask_http(address, f"/v1/LockService/Describe?name={team}/1", headers=headers, tls=tls).status == 200)
+
+        rig.wait_for(admits, "the new secret")
+    return time.monotonic() - began
+
+
+@scenario(None, seconds=3, rounds=5, sessions=1500, rate=2000)
+def teams_document(options: Namespace) -> None:
+    """with 3 teams and with 1,500: the time until a new team is admitted everywhere, and the CPU time of a lock"""
+    with certificates(True, IDENTITIES[:FEW_TEAMS]) as certs, Nodes(3, certs=certs) as nodes:
+        nodes.tool("access", "import")
+        apply_teams(nodes, FEW_TEAMS)
+        load = Load(nodes, FEW_TEAMS, ttl_ms_of(options), through=nodes.leader_first())
+        costs: dict[int, list[float]] = {FEW_TEAMS: [], options.sessions: []}
+        for turn in range(options.rounds):
+            for count in sorted(costs, reverse=turn % 2 == 1):
+                apply_teams(nodes, count)
+                seconds = seconds_to_add(nodes, "new")
+                figures = measure(options, load, "open", options.rate)
+                costs[count].append(1e6 * share(figures["server cores"], figures["operations/s"]))
+                print(f"{count:,} teams: a new one after {1000 * seconds:.0f} ms, "
+                      f"{costs[count][-1]:.0f} us of CPU time an operation")
+    ratios = sorted(map(share, costs[options.sessions], costs[FEW_TEAMS]))
+    print(f"ratio of CPU time: {statistics.median(ratios):.2f}, from {ratios[0]:.2f} to {ratios[-1]:.2f}")
 
 
 @scenario(None, seconds=3, rounds=7, sessions=150, against=AGAINST, daemon=False)

@@ -66,7 +66,7 @@ test('bench_scenarios', bench_run,
 
 test('bench_against', bench_run,
     args: ['--brief', '--against', meson.project_build_root(), 'ssd', 'saturation', 'connections', 'region',
-        'region-turns', 'teams-peak'],
+        'region-turns', 'teams-peak', 'teams-document'],
     env: rig_environment, depends: [fencelock_tool, fencelockd, bench_programs],
     suite: ['cluster', 'long'], timeout: 600)
 
