@@ -209,7 +209,7 @@ static bool adds_identity(const struct fl_credentials *next, const struct fl_cre
     return false;
 }
 
-/* Without rules, whoever is admitted may do everything. So while the first rules have an error,
+/* Without rules, every admitted client may do everything. So while the first rules have an error,
  * no new identity and no other CA may admit the clients that those rules should restrict. */
 static void wait_for_first_rules(struct fl_settings *settings, struct fl_settings *now)
 {
@@ -296,8 +296,8 @@ static void warn_of_directory_in_memory(const struct fl_options *o)
     if (!o->gateway && !o->bootstrap && o->directory != NULL &&
         fl_durability_is_lacking(o->directory))
         fl_warn("daemon",
-                "the data directory %s is in memory (tmpfs or ramfs). A reboot erases it, and the "
-                "node refuses to start there without data: set \"dir\" to a directory on a disk",
+                "the data directory %s is in memory (tmpfs or ramfs). A reboot would erase it, and "
+                "the node would then not start: set \"dir\" to a directory on a disk",
                 o->directory);
 }
 

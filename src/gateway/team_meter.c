@@ -6,7 +6,7 @@
 
 /* A secret that is in constant use is reported this often. */
 #define USE_EVERY_MS 10000
-/* The rates are averages over this time, which is that of their buckets. */
+/* The rates are averages over this time, as their limits are. */
 #define RATES_EVERY_MS 2000
 /* A report takes no further secret or team when it has this size. */
 #define REPORT_BYTES (FL_MESSAGE_STR_MAX - 256)

@@ -51,7 +51,8 @@ static bool has_queue(const struct fl_node *node)
     return node->n_batches > 1u + (node->in_flight != NULL);
 }
 
-/* Any caller may use a session without an owner, so its commands are not those of one identity. */
+/* Any caller may use a session without an owner, so its commands may come from several identities.
+ */
 static bool is_shared_session(const struct fl_node *node, struct fl_session_id id)
 {
     struct fl_session_info info;

@@ -37,7 +37,7 @@
  *       While one counts, no strict lock replaces a fast one. The leader ends those that did,
  *       as an operator would. Gateways that reach different servers by it all refuse.
  *   N13 An identity that sends little passes the queue of entries, but never its own earlier
- *       commands, nor those of the leader about its session (fair_share.c). */
+ *       commands, nor the leader's commands about its session (fair_share.c). */
 #ifndef FL_NODE_NODE_H
 #define FL_NODE_NODE_H
 

@@ -61,12 +61,11 @@ static int refuse_outdated(const struct access_command *o, const char *text,
     if (code != 0)
         return code;
     cli_print_changes(stderr, now->document, text);
-    snprintf(
-        advice, sizeof advice,
-        "The cluster has serial %" PRIu64 ", and your file does not follow it. It would make "
-        "the changes above, which may undo those of others. Merge them: start from \"fencelock "
-        "access show\", repeat your edit, and give the result serial %" PRIu64 ".",
-        now->serial, now->serial + 1);
+    snprintf(advice, sizeof advice,
+             "The cluster has serial %" PRIu64 ", and your file does not follow it. It would make "
+             "the changes above, which may undo another edit. Merge them: start from \"fencelock "
+             "access show\", repeat your edit, and give the result serial %" PRIu64 ".",
+             now->serial, now->serial + 1);
     code = cli_request_error_with_advice(o->common, error, advice);
     fl_access_info_free(now);
     return code;
