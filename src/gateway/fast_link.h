@@ -35,8 +35,8 @@ void fl_fast_link_store_prefixes(struct fl_fast_link *link);
 /* Writes what must be equal on all gateways. False: Redis has not said yet whether it is a cluster,
  * whose nodes may have any names. */
 bool fl_fast_link_setting(const struct fl_fast_link *link, char text[FL_REDIS_SETTING_MAX + 1]);
-/* A number that is equal at two gateways if they reach the same servers at loopback addresses.
- * 0: there is no such address, or one of these servers does not say who it is. */
+/* The servers at loopback addresses, as `local_servers` in protocol/message.h. 0: there is no such
+ * address, or one of these servers does not say who it is. */
 uint64_t fl_fast_link_local_servers(const struct fl_fast_link *link);
 /* Tells a client how to reach the servers directly. */
 void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,

@@ -164,16 +164,17 @@ bool fl_fast_link_setting(const struct fl_fast_link *link, char text[FL_REDIS_SE
 uint64_t fl_fast_link_local_servers(const struct fl_fast_link *link)
 {
     struct fl_fast_server server;
-    uint64_t sum = 0;
+    uint32_t names = 0, ids = 0;
 
     for (size_t i = 0; fl_fast_server(link->fast, i, &server); i++) {
         if (!server.is_local)
             continue;
         if (!server.is_ready || server.run_id == 0)
             return 0;
-        sum += server.run_id;
+        names += (uint32_t)fl_fast_hash_of(fl_str_from(server.name));
+        ids += (uint32_t)server.run_id;
     }
-    return sum;
+    return (uint64_t)names << 32 | ids;
 }
 
 void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,

@@ -109,14 +109,21 @@ TEST(any_server_that_answers_makes_the_setting_known)
 
 TEST(local_servers_are_identified_all_together_or_not_at_all)
 {
-    servers[0] = (struct fl_fast_server){.is_local = true, .is_ready = true, .run_id = 5};
+    uint64_t both;
+
+    servers[0].is_local = servers[2].is_local = true;
+    servers[0].run_id = 5;
     servers[1].is_ready = false;
-    servers[2] = (struct fl_fast_server){.is_local = true, .is_ready = true, .run_id = 7};
-    assert_int_equal(fl_fast_link_local_servers(&fast_link), 5 + 7);
+    servers[2].run_id = 7;
+    both = fl_fast_link_local_servers(&fast_link);
+    assert_int_equal((uint32_t)both, 5 + 7);
     servers[2].run_id = 0;
     assert_int_equal(fl_fast_link_local_servers(&fast_link), 0);
-    servers[2] = (struct fl_fast_server){.is_local = true, .run_id = 7};
+    servers[2].run_id = 7;
+    servers[2].is_ready = false;
     assert_int_equal(fl_fast_link_local_servers(&fast_link), 0);
+    servers[2].is_local = false;
+    assert_int_not_equal(fl_fast_link_local_servers(&fast_link) >> 32, both >> 32);
 }
 
 static Fencelock__V1__GetFastTierResponse announcement(void)
