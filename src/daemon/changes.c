@@ -157,8 +157,15 @@ static void log_rules(const struct fl_rules *before, const struct fl_rules *afte
         log_later_rules(before, after);
 }
 
-void fl_changes_log(const struct fl_settings *before, const struct fl_settings *after)
+void fl_changes_log(const struct fl_settings *before, const struct fl_settings *after,
+                    bool are_files_replaced)
 {
-    log_credentials(before->credentials, after->credentials);
-    log_rules(before->rules, after->rules);
+    if (!are_files_replaced) {
+        log_credentials(before->credentials, after->credentials);
+        log_rules(before->rules, after->rules);
+    } else if (after->credentials != NULL || after->rules != NULL) {
+        fl_warn("daemon", "ignoring the files of rules and credentials, because the cluster has an "
+                          "access document: nobody's access has changed. Use `fencelock team`, and "
+                          "remove these files from the settings");
+    }
 }

@@ -6,6 +6,7 @@
 #include "daemon/settings.h"
 
 /* Any thread may call this. It can be slow if the files are large. */
-void fl_changes_log(const struct fl_settings *before, const struct fl_settings *after);
+void fl_changes_log(const struct fl_settings *before, const struct fl_settings *after,
+                    bool are_files_replaced);
 
 #endif

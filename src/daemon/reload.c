@@ -102,7 +102,7 @@ static void load(struct fl_reload *reload)
     /* A retry that fails in the same way is silent. */
     look->has_news = look->is_due || look->has_changed || failed_parts != look->failed_parts;
     if (look->has_news)
-        fl_changes_log(reload->now, look->attempt);
+        fl_changes_log(reload->now, look->attempt, reload->unapplied->are_files_replaced);
     if (failed_parts != 0)
         look->load_ms = fl_monotonic_us() / 1000 + RETRY_MS;
     look->failed_parts = failed_parts;

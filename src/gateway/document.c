@@ -72,6 +72,8 @@ void fl_gateway__access_received(void *ctx, const struct fl_push *push)
     if (old.meter != NULL)
         fl_team_meter_report(old.meter, fl_loop_now_ms(gateway->loop), gateway->router);
     fl_gateway__new_hash_key(hash_key);
+    if (gateway->unapplied != NULL)
+        gateway->unapplied->are_files_replaced = true;
     document->access = access;
     document->credentials = fl_credentials_from_access(access, hash_key);
     document->meter = fl_team_meter_new(access, fl_loop_now_ms(gateway->loop));

@@ -74,19 +74,21 @@ bool fl_node__import_is_ambiguous(const struct fl_node *node, char why[FL_DIFFER
     for (enum fl_setting setting = 0; fl_setting_is_in_document(setting); setting++) {
         if (!describe_difference(node, setting, difference))
             continue;
-        snprintf(why, FL_DIFFERENCE_BYTES,
-                 "would change somebody's access, because %.460s. Make them equal first",
-                 difference);
+        snprintf(
+            why, FL_DIFFERENCE_BYTES,
+            "of the document would change somebody's access, because %.440s. Make them equal first",
+            difference);
         return true;
     }
     FL_LIST_EACH(at, &node->fast.links)
     {
         if (!link_at(at)->settings.has_unapplied_edit)
             continue;
-        snprintf(why, FL_DIFFERENCE_BYTES,
-                 "would drop an edit of the files that is not in force on " NAME_SHOWN
-                 ": see `fencelock status`",
-                 link_at(at)->process);
+        snprintf(
+            why, FL_DIFFERENCE_BYTES,
+            "of the document would drop an edit of the files that is not in force on " NAME_SHOWN
+            ": see `fencelock status`",
+            link_at(at)->process);
         return true;
     }
     return false;

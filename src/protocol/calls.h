@@ -70,8 +70,9 @@ static inline bool fl_call_has(enum fl_request_type type, enum fl_call_trait tra
     return (fl_calls[type].traits & trait) != 0;
 }
 /* Both the gateway and the leader refuse a SetAccess with these. */
-#define FL_ACCESS_NEEDS_ALL "changing the access document needs the rule \"all *\""
-#define FL_ACCESS_EXISTS    "is not needed: the cluster already has an access document"
+#define FL_ACCESS_NEEDS_ALL                                                                        \
+    "changing the access document needs the rule \"all *\", or a node's settings with --config"
+#define FL_ACCESS_EXISTS "is not needed: the cluster already has an access document"
 
 /* 0: no call has this path. */
 enum fl_request_type fl_call_find(const char *path);

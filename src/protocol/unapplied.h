@@ -21,6 +21,7 @@ extern const char *const fl_unapplied_names[FL_UNAPPLIED_KINDS];
 /* Each flag is written by only one thread. Any thread may read the flags. */
 struct fl_unapplied {
     _Atomic bool has[FL_UNAPPLIED_KINDS];
+    _Atomic bool are_files_replaced; /* the rules and the credentials, by an access document */
 };
 
 /* Returns the names of the kinds whose flags are set. `unapplied` may be NULL. */
