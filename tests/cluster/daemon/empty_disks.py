@@ -73,7 +73,7 @@ class Memory(Case):
             first = self.token()
         with self.node(self.memory / "data") as node:
             self.assertEqual(self.token(), first + 1)
-            node.await_log("A reboot erases it")
+            node.await_log("A reboot would erase it")
 
     def test_only_a_test_copy_is_restored_there(self):
         with self.node(self.disk / "old", "--bootstrap"):
