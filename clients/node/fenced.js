@@ -7,6 +7,7 @@ const { Fence, drive } = require("./fence");
 const { linkTo } = require("./fence-drivers");
 const { Loan } = require("./fence-loan");
 const { SQLITE, FenceError, inTransaction } = require("./fence-stores");
+const { warnOnce } = require("./notices");
 /** @import { FenceOptions, Grant } from "./fenced" */
 /** @import { Link } from "./fence-drivers" */
 
@@ -120,12 +121,15 @@ async function runWork(link, work) {
   try {
     const result = await work(loan.view(link.connection));
     if (loan.isUsed || !link.pool) return result;
-    // Work without any statement is correct, for example if its batch is empty.
     if (own?.hasUsedPool || hasWaited && ignoresArgument(work)) {
       throw new FenceError("the callback of fenced() did not use its connection, and other connections are not protected: " +
         'send your statements through its argument, as in (tx) => tx.query(...). If it has none, send tx.query("SELECT 1")',
       { reason: "OTHER_CONNECTION" });
     }
+    // This cannot be refused: an empty batch is correct, and looks the same as work that has used another pool.
+    // The message quotes the callback, so that each one gets its own warning.
+    warnOnce("the callback of fenced() did not use its connection: statements on other connections are not protected. " +
+      `The callback: ${work.name} ${String(work).replace(/\s+/g, " ").slice(0, 200)}`);
     return result;
   } finally {
     close();

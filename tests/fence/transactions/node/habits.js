@@ -83,6 +83,9 @@ async function noStatementFollowsTheEndOfTheTransaction(database, lock) {
   });
 }
 
+const poolWarnings = [];
+process.on("warning", ({ message }) => poolWarnings.push(message));
+
 async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, lock) {
   const { host, port, user, database: name } = database.options ?? (database.pool ?? database).config.connectionConfig;
   const server = { host, port, user, database: name };
@@ -112,6 +115,11 @@ async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, 
     await Promise.all([].map(() => query(tx)));
   });
   await otherRequest;
+  // It gets only the warning that is meant for work on another pool, which appears once for each callback.
+  await fenced(pool, lock, function anotherCallback(tx) { return Boolean(tx); });
+  await new Promise(setImmediate);
+  assert.match(poolWarnings.join(), /anotherCallback/);
+  assert.match(poolWarnings.join(), /did not use its connection/);
   await pool.end();
 }
 

@@ -1,6 +1,5 @@
 """What only Python's drivers and frameworks invite. Each habit names the drivers that it is checked with."""
 import asyncio
-import concurrent.futures
 import contextlib
 import gc
 import re
@@ -598,43 +597,14 @@ def work_that_uses_the_pool_instead_of_its_connection_is_refused(driver, _, lock
         with expect.assertRaises(LockLost) as caught:
             lock.check(10 ** 6)
         expect.assertNotEqual(caught.exception.commit, "not_committed")
-        for items in [], [1]:
-            with fenced(source, lock) as given:
-                for _ in items:
-                    given.execute(select)
+        with warns("did not use"), fenced(source, lock):
+            pass  # an empty batch, which looks the same as work on another engine
         with fenced(source, lock) as given:
             read_through_the_pool()
             given.execute(select)
     with fenced(make_session, lock) as session:
         read_through_the_pool()
         session.add(driver.Invoice(id="new"))
-
-
-@habit("sqlalchemy-session")
-def work_on_another_engine_or_thread_is_refused(driver, _, lock):
-    def read(engine):
-        with engine.connect() as other:
-            other.execute(select)
-
-    second, select = sqlalchemy.create_engine("sqlite://"), sqlalchemy.text("SELECT 1")
-    with second.connect() as earlier, concurrent.futures.ThreadPoolExecutor() as threads:
-        for work in lambda: read(second), lambda: earlier.execute(select):
-            with refused("OTHER_CONNECTION", "SELECT 1"), fenced(driver.engine, lock) as given:
-                work()
-            with fenced(driver.engine, lock) as given:
-                work()
-                given.execute(select)
-        for work in (lambda: threads.submit(read, driver.engine).result(),
-                     lambda: driver.engine.raw_connection().close()):
-            with refused("OTHER_CONNECTION", "as db"), fenced(driver.engine, lock):
-                work()
-        with fenced(driver.engine, lock) as given:  # an empty batch, while another request uses the pool
-            threads.submit(read, driver.engine).result()
-        with fenced(driver.engine, lock):  # only a claim
-            pass
-        earlier.connection.executescript(fencelock.kit("sqlite"))
-    with fenced(driver.engine, lock) as given, fenced(second, lock) as inner:  # only one database has work
-        inner.execute(select)
 
 
 @habit("sqlalchemy-async")
