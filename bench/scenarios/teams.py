@@ -111,7 +111,8 @@ def seconds_to_add(nodes: Nodes, team: str) -> float:
     headers = {"Authorization": f"Bearer {nodes.tool('team', 'add', team).stdout.strip()}"}
     for address in nodes.http.values():
         def admits(address: str = address) -> bool:
-            return bool(rig.ask_http(address, f"/v1/LockService/Describe?name={team}/1", headers=headers, tls=tls).status == 200)
+            answer = rig.ask_http(address, f"/v1/LockService/Describe?name={team}/1", headers=headers, tls=tls)
+            return bool(answer.status == 200)
 
         rig.wait_for(admits, "the new secret")
     return time.monotonic() - began
