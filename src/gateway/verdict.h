@@ -14,7 +14,8 @@
  * answers. */
 struct fl_verdict_facts {
     uint64_t now_s; /* The current Unix time. */
-    bool has_rules, is_moving;
+    bool has_rules; /* that keep anything from a client without an identity */
+    bool is_moving;
     bool is_unplaced; /* There is a placement table, but it does not list this cluster. */
     struct fl_redis_fault {
         const char *server, *why;
