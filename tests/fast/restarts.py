@@ -221,7 +221,13 @@ class OneRedis(Holders):
             for node in self.bed.nodes:
                 wait_for(lambda: refuses(node) == is_split, f"gateway {node} to follow")
             self.bed.tool("run", "strict", "--", "true")
-        time.sleep(4)  # the leader ignores a report for 3 s
+        ways[3].is_closed = True  # so this gateway misses the restart of Redis, and must not report the old server
+        restarted = self.enterContext(Redis())
+        for way in ways.values():
+            way.target = restarted.address
+            way.disconnect()
+        wait_for(lambda: refuses(1) is False, "a grant by the new server")
+        time.sleep(6)  # the leader ignores a report for 3 s
         self.assertFalse(warns())
 
     def test_a_gateway_stops_cleanly_while_a_paused_client_delays_it(self):
