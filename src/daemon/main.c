@@ -10,6 +10,7 @@
 #include "base/process.h"
 #include "base/value.h"
 #include "daemon/certificates.h"
+#include "daemon/exposure.h"
 #include "daemon/option_row.h"
 #include "daemon/outputs.h"
 #include "daemon/process.h"
@@ -142,6 +143,13 @@ static const char *const *take_old_directories(struct fl_option_sources *sources
     return (const char *const *)argv;
 }
 
+/* Whether the process would open its ports, or checks the settings of a process that does. */
+static bool is_for_serving(const struct fl_options *o)
+{
+    return !o->help && !o->version && !o->init && !o->probe && o->restore == NULL &&
+           o->check_backup == NULL;
+}
+
 static void end_process(int number)
 {
     _exit(128 + number);
@@ -188,7 +196,9 @@ int main(int argc, char **argv)
     if (fault != NULL)
         return refuse_usage(fault);
     old_directories = take_old_directories(&sources);
-    if (fl_settings_load(&sources, &settings, why) < 0) {
+    if (fl_settings_load(&sources, &settings, why) < 0 ||
+        (old_directories == NULL && is_for_serving(&settings->options) &&
+         fl_exposure_check(&settings->options, why) < 0)) {
         fl_settings_log_warnings(settings);
         fl_settings_unref(settings);
         return refuse_usage(why);

@@ -2,6 +2,7 @@ daemon_lib = static_library('fencelock-daemon', files(
     'audit_log.c',
     'certificates.c',
     'changes.c',
+    'exposure.c',
     'loss_files.c',
     'notify.c',
     'option_value.c',

@@ -24,7 +24,7 @@ static const struct group {
      "old-cluster-stopped old-ttl leases-ended access check-backup"},
     {"TLS and access control",
      "tls-cert tls-key tls-ca tls-client-ca tls-client-certs peer-name "
-     "peer-names gateway-name gateway-names credentials rules access-gateway"},
+     "peer-names gateway-name gateway-names credentials rules trusted-network access-gateway"},
     {"Fast locks in Redis",
      "strict-prefix strict-prefixes redis redis-sentinels redis-user redis-password "
      "redis-password-file redis-sentinel-user redis-sentinel-password redis-sentinel-password-file "

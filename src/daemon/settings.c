@@ -12,7 +12,7 @@
 #include "base/error.h"
 #include "base/file.h"
 #include "base/log.h"
-#include "net/address.h"
+#include "daemon/exposure.h"
 #include "recovery/durability.h"
 
 #define WHY_BYTES FL_SETTINGS_WHY_BYTES
@@ -236,7 +236,7 @@ struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
 
     if (sources == NULL)
         borrow_options(settings, now, "");
-    else if (fl_options_read(&settings->options, sources, why) < 0)
+    else if (fl_options_read(&settings->options, sources, why) < 0 || fl_exposure_check(o, why) < 0)
         borrow_options(settings, now, why);
     settings->access_stamp = fl_settings_stamp_access(o);
     if (load_tls(settings, why) < 0)
@@ -264,11 +264,6 @@ unsigned fl_settings_failed_parts(const struct fl_settings *settings)
     for (unsigned part = 0; part < FL_SETTINGS_PARTS; part++)
         parts |= (unsigned)(settings->errors[part][0] != '\0') << part;
     return parts;
-}
-
-static bool is_reachable(const char *address)
-{
-    return address != NULL && !fl_address_is_loopback(address);
 }
 
 /* All zero without TLS. */
@@ -339,7 +334,6 @@ static void warn_of_unknown_identities(const struct fl_settings *settings)
 void fl_settings_warn(const struct fl_settings *settings)
 {
     const struct fl_options *o = &settings->options;
-    bool is_served = is_reachable(o->listen) || is_reachable(o->http_listen);
 
     fl_settings_log_warnings(settings);
     if (o->check_config)
@@ -353,19 +347,11 @@ void fl_settings_warn(const struct fl_settings *settings)
                 "revocation lists for clients to %s",
                 o->tls_ca, o->tls_client_ca);
     /* The cluster keeps the rules of another process, or of an earlier start. */
-    if (o->rules == NULL && !o->has_cluster_rules && (is_served || o->credentials != NULL))
+    if (o->rules == NULL && !o->has_cluster_rules && o->credentials != NULL)
         fl_warn("daemon",
-                "no access rules in these settings: unless the cluster already has rules, %s; see "
-                "\"rules\" in docs/operations/security.md",
-                is_served ? "any client on the network has full access"
-                          : "any client has full access, even without a credential");
-    if (o->tls_cert == NULL && !o->gateway && is_reachable(o->peer_listen))
-        fl_warn("daemon",
-                "no TLS on the peer port: anyone on the network can act as a node and "
-                "bypass the access rules; see \"tls_cert\" in docs/operations/security.md");
-    else if (o->tls_cert == NULL && (o->credentials != NULL || o->has_cluster_rules) && is_served)
-        fl_warn("daemon", "no TLS: clients send their credentials unencrypted; see \"tls_cert\" in "
-                          "docs/operations/security.md");
+                "credentials are set, but no access rules: unless the cluster already has "
+                "rules, a client needs no credential; see \"rules\" in "
+                "docs/operations/security.md");
 }
 
 static void print_trusted(const char *whom, struct fl_tls *tls)

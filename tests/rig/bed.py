@@ -108,7 +108,9 @@ class Bed:
         self.net("heal * *")
 
     def host_command(self, host, command):
-        return ["ip", "netns", "exec", f"{self.box.prefix}-{host}", *command] if self.box else command
+        """Nobody else reaches the box's network. Earlier releases ignore the variable, but refuse the option."""
+        there = ["ip", "netns", "exec", f"{self.box.prefix}-{host}", "env", "FENCELOCK_TRUSTED_NETWORK=yes"] if self.box else []
+        return [*there, *command]
 
     def peer(self, i):
         return f"{self.hosts[i]}:{self.peer_ports[i]}"

@@ -202,22 +202,16 @@ class Settings(unittest.TestCase):
         self.assertEqual(done.returncode, 64)
         self.assertIn('"peers" in line 3', done.stdout)
 
-    def test_what_is_open_to_everybody_is_told(self):
+    def test_credentials_without_rules_get_a_warning(self):
         credentials, rules = self.path + ".credentials", self.path + ".rules"
         for path, text in ((credentials, ""), (rules, "serial 1\nops all *\n")):
             with open(path, "w") as file:
                 file.write(text)
         usual = ["node_id = 1", "dir = /nowhere", "peer = 1=127.0.0.1:1"]
-        for options, words in ((["listen = *:1"], "already has rules, any client on the network has full access"),
-                               ([f"credentials = {credentials}"], "any client has full access, even without a credential"),
-                               (["listen = *:1", f"credentials = {credentials}", f"rules = {rules}"],
-                                "clients send their credentials unencrypted"),
-                               (["peer_listen = *:1", f"rules = {rules}"], "anyone on the network can act as a node")):
-            self.write(*usual, *options)
-            done = self.check()
-            self.assertEqual(done.returncode, 0)
-            self.assertIn(words, done.stdout)
-            self.assertEqual(done.stdout.count(" warn "), 1)
+        self.write(*usual, f"credentials = {credentials}")
+        done = self.check()
+        self.assertEqual((done.returncode, done.stdout.count(" warn ")), (0, 1))
+        self.assertIn("a client needs no credential", done.stdout)
         self.write(*usual, f"credentials = {credentials}", f"rules = {rules}")
         done = self.check()
         self.assertEqual((done.returncode, done.stdout.count(" warn ")), (0, 0))

@@ -1,0 +1,46 @@
+#include "daemon/exposure.h"
+
+#include <stdio.h>
+
+#include "base/error.h"
+#include "daemon/option_row.h"
+#include "net/address.h"
+
+static bool is_exposed(const char *address)
+{
+    return address != NULL && !fl_address_is_loopback(address);
+}
+
+static int refuse_port(const struct fl_options *o, const char *name, const char *lack,
+                       const char *remedy, char *why)
+{
+    size_t i = fl_option_row_index(fl_option_row_find(fl_str_from(name)));
+
+    snprintf(why, FL_OPTIONS_WHY_BYTES,
+             "--%s %s (%.120s) is open to the network without %s, so strangers could take and "
+             "release any lock. Secure the cluster with %s (docs/operations/security.md). Or, if "
+             "only trusted machines can reach this one, set FENCELOCK_TRUSTED_NETWORK=yes or "
+             "trusted_network = yes",
+             name, o->texts[i], o->origins[i], lack, remedy);
+    return FL_E_INVALID;
+}
+
+int fl_exposure_check(const struct fl_options *o, char *why)
+{
+    bool checks_clients = o->rules != NULL || o->has_cluster_rules ||
+                          o->tls_client_certs == FL_TLS_REQUIRED_CLIENT_CERT;
+    const char *port = is_exposed(o->listen)        ? "listen"
+                       : is_exposed(o->http_listen) ? "http-listen"
+                                                    : NULL;
+
+    if (o->trusted_network)
+        return FL_OK;
+    /* With TLS, the peer port always requires the certificate of a node or gateway. */
+    if (o->tls_cert != NULL)
+        return port == NULL || checks_clients
+                   ? FL_OK
+                   : refuse_port(o, port, "access rules", "rules = cluster", why);
+    if (port == NULL && !o->gateway && is_exposed(o->peer_listen))
+        port = "peer-listen";
+    return port == NULL ? FL_OK : refuse_port(o, port, "TLS", "`fencelock setup`", why);
+}
