@@ -2,7 +2,7 @@
 # pages; tests/install compares this list with the commands of the tool.
 man_pages = ['fencelock.1', 'fencelockd.8']
 foreach command : ['access', 'acquire', 'backup', 'bench', 'cert', 'convert', 'credential', 'describe', 'dev', 'end-session', 'extend', 'fence', 'force-release', 'history', 'holds', 'init', 'kubernetes', 'ls', 'node', 'placement', 'release', 'restore',
-    'run', 'sessions', 'status', 'team', 'test-node', 'top', 'transfer-leader', 'waits', 'watch']
+    'run', 'sessions', 'setup', 'status', 'team', 'test-node', 'top', 'transfer-leader', 'waits', 'watch']
     man_pages += 'fencelock-' + command + '.1'
 endforeach
 man_dirs = []

@@ -51,6 +51,9 @@ struct fl_cluster_status {
 FL_API int fl_cluster_status(struct fl_client *client, bool all_nodes,
                              struct fl_cluster_status **ret, struct fl_error_info *error);
 FL_API void fl_cluster_status_free(struct fl_cluster_status *status);
+/* The cluster's ID, 16 hexadecimal digits. Empty without `all_nodes`, or if the endpoint has joined
+ * no cluster yet. Borrowed from `status`. */
+FL_API const char *fl_cluster_status_id(const struct fl_cluster_status *status);
 /* Whether the cluster supports a feature of docs/reference/api.md through this endpoint. */
 FL_API int fl_cluster_supports(struct fl_client *client, const char *feature, bool *ret,
                                struct fl_error_info *error);

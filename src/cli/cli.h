@@ -41,7 +41,7 @@ struct cli_command {
 extern const struct cli_command cli_run, cli_acquire, cli_extend, cli_release, cli_describe,
     cli_history, cli_ls, cli_sessions, cli_waits, cli_holds, cli_status, cli_watch,
     cli_force_release, cli_end_session, cli_transfer_leader, cli_top, cli_bench, cli_dev,
-    cli_test_node, cli_node, cli_backup, cli_restore, cli_convert, cli_init, cli_cert,
+    cli_test_node, cli_node, cli_backup, cli_restore, cli_convert, cli_setup, cli_init, cli_cert,
     cli_credential, cli_team, cli_access, cli_placement, cli_fence, cli_kubernetes;
 
 /* Created by main(), which also frees the client. */

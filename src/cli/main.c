@@ -18,7 +18,7 @@ static const struct group {
      {&cli_describe, &cli_ls, &cli_history, &cli_watch, &cli_holds, &cli_waits, &cli_sessions}},
     {"Free a stuck lock", {&cli_force_release, &cli_end_session}},
     {"Develop and test", {&cli_dev, &cli_test_node, &cli_fence, &cli_bench}},
-    {"Set up a cluster", {&cli_init, &cli_cert, &cli_credential}},
+    {"Set up a cluster", {&cli_setup, &cli_init, &cli_cert, &cli_credential}},
     {"Give access", {&cli_team, &cli_access}},
     {"Operate a cluster",
      {&cli_status, &cli_top, &cli_node, &cli_transfer_leader, &cli_placement, &cli_kubernetes}},

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/value.h"
 #include "cli/cli.h"
-#include "cli/keys/certificate.h"
+#include "cli/keys/cert.h"
 #include "cli/sync.h"
 
 #define DAY_S 86400
@@ -77,23 +77,51 @@ static const char *name_ca(char *out, size_t size)
     return out;
 }
 
-static bool ensure_ca(const struct cert_request *request, char *error)
+static bool fail_to_write(const char *dir, char *error)
+{
+    snprintf(error, CERTIFICATE_ERROR_BYTES, "cannot write %s: %s", dir, strerror(errno));
+    return false;
+}
+
+bool cli_create_ca(const char *dir, char *error)
 {
     int64_t now_s = (int64_t)time(NULL);
     char name[64];
 
+    if ((mkdir(dir, 0700) < 0 && errno != EEXIST) || !cli_sync_parent(dir)) {
+        snprintf(error, CERTIFICATE_ERROR_BYTES, "%s: %s", dir, strerror(errno));
+        return false;
+    }
+    return certificate_make_ca(dir, name_ca(name, sizeof name), now_s - EARLIER_S,
+                               now_s + CA_VALID_S, error);
+}
+
+bool cli_create_certificate(struct certificate *c, int64_t valid_s, char *error)
+{
+    c->from_s = (int64_t)time(NULL) - EARLIER_S;
+    c->until_s = (int64_t)time(NULL) + (valid_s != 0 ? valid_s : VALID_S);
+    return certificate_make(c, error) &&
+           (cli_sync_directory(c->dir) || fail_to_write(c->dir, error));
+}
+
+void cli_warn_of_missing_list(const char *dir)
+{
+    if (certificate_ca_lacks_list(dir))
+        cli_error("warning: nodes will refuse this certificate, because %s/ca.crt has revocation "
+                  "lists, but none from the current CA. Add one first: see \"Revoking\" in "
+                  "docs/operations/security.md",
+                  dir);
+}
+
+static bool ensure_ca(const struct cert_request *request, char *error)
+{
     if (certificate_has_ca(request->dir))
         return true;
     if (request->certificate.is_renewal || request->drops_old_cas) {
         snprintf(error, CERTIFICATE_ERROR_BYTES, "no CA in %s: check --dir", request->dir);
         return false;
     }
-    if ((mkdir(request->dir, 0700) < 0 && errno != EEXIST) || !cli_sync_parent(request->dir)) {
-        snprintf(error, CERTIFICATE_ERROR_BYTES, "%s: %s", request->dir, strerror(errno));
-        return false;
-    }
-    if (!certificate_make_ca(request->dir, name_ca(name, sizeof name), now_s - EARLIER_S,
-                             now_s + CA_VALID_S, error))
+    if (!cli_create_ca(request->dir, error))
         return false;
     if (!request->common->json)
         printf(
@@ -202,18 +230,10 @@ static int cert(struct cli_common *common, int argc, char **argv)
             c->name);
     c->dir = request.dir;
     c->hosts = request.hosts;
-    c->from_s = (int64_t)time(NULL) - EARLIER_S;
-    c->until_s = (int64_t)time(NULL) + (request.valid_s != 0 ? request.valid_s : VALID_S);
-    if (!ensure_ca(&request, error) || !certificate_make(c, error))
+    if (!ensure_ca(&request, error) || !cli_create_certificate(c, request.valid_s, error))
         return cli_error("%s", error);
-    if (!cli_sync_directory(c->dir))
-        return cli_error("cannot write %s: %s", c->dir, strerror(errno));
     print_created(&request);
-    if (certificate_ca_lacks_list(c->dir))
-        cli_error("warning: nodes will refuse this certificate, because %s/ca.crt has revocation "
-                  "lists, but none from the current CA. Add one first: see \"Revoking\" in "
-                  "docs/operations/security.md",
-                  c->dir);
+    cli_warn_of_missing_list(c->dir);
     return 0;
 }
 

@@ -121,6 +121,7 @@ static void print(struct cli_common *common, const struct fl_cluster_status *sta
                   json_t *verdict)
 {
     json_t *nodes = json_array(), *clusters = NULL;
+    const char *id = fl_cluster_status_id(status);
 
     for (size_t i = 0; i < status->n_nodes; i++)
         json_array_append_new(nodes, node_json(&status->nodes[i]));
@@ -132,8 +133,8 @@ static void print(struct cli_common *common, const struct fl_cluster_status *sta
     if (verdict != NULL && cli_working_leader(status) != NULL)
         clusters = cli_placement_clusters(common);
     if (common->json)
-        cli_print_json(json_pack("{s:O, s:O*, s:O*}", "nodes", nodes, "clusters", clusters,
-                                 "verdict", verdict));
+        cli_print_json(json_pack("{s:s*, s:O, s:O*, s:O*}", "cluster_id", id[0] != '\0' ? id : NULL,
+                                 "nodes", nodes, "clusters", clusters, "verdict", verdict));
     else if (clusters != NULL)
         cli_print_clusters(clusters);
     if (!common->json)

@@ -58,12 +58,17 @@ static void add_line(void *document, bool is_added, struct fl_str line)
                           json_stringn(line.data, line.len));
 }
 
+static const struct cli_secret *secret_to_print(const struct cli_change *change)
+{
+    return change->secret != NULL && !change->secret->is_stored ? change->secret : NULL;
+}
+
 static void print_json(const struct cli_change *change, const char *before)
 {
     json_t *document =
         json_pack("{s:I, s:b, s:[], s:[], s:s*, s:s*}", "serial", (json_int_t)change->serial,
                   "dry_run", change->is_dry_run, "added", "removed", "credential",
-                  change->secret != NULL ? change->secret->text : NULL, "secret_id",
+                  secret_to_print(change) != NULL ? change->secret->text : NULL, "secret_id",
                   change->secret != NULL ? change->secret->id : NULL);
 
     fl_document_each_change(fl_str_from(before), fl_str_from(change->after), add_line, document);
@@ -88,7 +93,7 @@ int cli_report_change(const struct cli_common *common, const struct cli_peer_por
                       const struct cli_change *change)
 {
     const char *before = change->before != NULL ? change->before->document : "";
-    const struct cli_secret *secret = change->secret;
+    const struct cli_secret *secret = secret_to_print(change);
     FILE *to = secret != NULL ? stderr : stdout;
     int error;
 

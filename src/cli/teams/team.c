@@ -9,6 +9,7 @@
 #include "base/value.h"
 #include "cli/private_file.h"
 #include "cli/teams/team_edits.h"
+#include "cli/teams/team_folder.h"
 #include "cli/teams/team_list.h"
 
 #define DEFAULT_RIGHTS (FL_RIGHT_ACQUIRE | FL_RIGHT_READ | FL_RIGHT_WATCH)
@@ -22,6 +23,7 @@ struct team_command {
     enum verb verb;
     const char *name;
     struct cli_team_edit edit;
+    struct cli_team_folder folder;
     bool is_admin, has_no_secret;
     uint64_t days;
     char default_prefix[FL_IDENTITY_MAX + 2];
@@ -114,7 +116,12 @@ static const char *option_fault(const struct team_command *o)
         return "--secret needs the ID of eight digits that \"fencelock team ls\" shows";
     if (o->is_admin && has_rule)
         return "--admin gives all rights on all names, so it needs neither --prefix nor --rights";
-    return NULL;
+    if (o->folder.path != NULL && (o->has_no_secret || (o->verb != ADD && o->verb != ROTATE)))
+        return "--folder is only for a new secret";
+    if (o->folder.path != NULL && o->port.arguments != NULL)
+        return "--folder cannot be combined with a node's settings, which do not name the clients' "
+               "endpoints";
+    return cli_team_folder_fault(&o->folder);
 }
 
 static bool choose_rules(struct team_command *o)
@@ -214,7 +221,7 @@ static int run_verb(struct team_command *o)
 {
     bool has_secret = o->verb == ROTATE || (o->verb == ADD && !o->has_no_secret);
     struct cli_secret secret;
-    int code = has_secret ? cli_make_output_private() : 0;
+    int code = has_secret && o->folder.path == NULL ? cli_make_output_private() : 0;
 
     if (code == 0)
         code = cli_link_open(o->common, &o->port);
@@ -224,6 +231,10 @@ static int run_verb(struct team_command *o)
         return cli_list_teams(o->common, o->name);
     if (has_secret) {
         cli_secret_init(&secret, o->name, o->days);
+        secret.is_stored = o->folder.path != NULL;
+        /* Before the change, so that a folder that cannot be written costs no secret. */
+        if (secret.is_stored && !cli_team_folder_create(&o->folder, o->common, &secret))
+            return CLI_EXIT_FAILED;
         o->edit.secret = &secret;
     }
     code = cli_edit_access(o->common, &o->port, o->edit.secret,
@@ -232,6 +243,10 @@ static int run_verb(struct team_command *o)
                                                : cli_change_team,
                            &o->edit);
     o->edit.secret = NULL;
+    if (code != 0 && o->folder.path != NULL)
+        cli_team_folder_remove(&o->folder);
+    if (code == 0 && o->folder.path != NULL && !o->common->json)
+        printf("wrote the secret and the application's settings to %s\n", o->folder.path);
     if (code == 0 && o->verb == REMOVE && o->edit.secret_id == NULL)
         report_remains(o);
     return code;
@@ -244,6 +259,7 @@ static int team(struct cli_common *common, int argc, char **argv)
         {"prefix", take_prefix, &o.edit},     {"rights", take_rights, &o.edit.rights},
         {"admin", cli_flag, &o.is_admin},     {"no-secret", cli_flag, &o.has_no_secret},
         {"days", cli_u64, &o.days, 1, 36500}, {"secret", cli_text, &o.edit.secret_id},
+        {"folder", cli_path, &o.folder.path}, {"deployed-at", cli_path, &o.folder.deployed_at},
         CLI_PEER_PORT_OPTIONS(&o.port),       {0}};
     int code = cli_parse(common, argc, argv, options) && read_arguments(&o, argc, argv)
                    ? run_verb(&o)
@@ -285,10 +301,16 @@ const struct cli_command cli_team = {
         "  --no-secret                add: the team has a client certificate instead\n"
         "  --days N                   add, rotate: the secret expires after N days\n"
         "                             (default: never)\n"
+        "  --folder DIR               add, rotate: write the secret to a new folder, with\n"
+        "                             the CA, the variables (fencelock.env) and a\n"
+        "                             client.conf for the team's application\n"
+        "  --deployed-at PATH         with --folder: where the application will find the\n"
+        "                             folder, if you copy it elsewhere\n"
         "  --secret ID                remove: only this secret\n" CLI_PEER_PORT_HELP CLI_COMMON_HELP
         "\n"
         "Examples:\n"
         "  fencelock team add payments holds=5000 --days 90 > payments.secret\n"
+        "  fencelock team add reports --folder reports --deployed-at /etc/reports\n"
         "  fencelock team limit '*' holds=10000\n"
         "  fencelock team remove payments --secret 9f86d081\n",
     .run = team,

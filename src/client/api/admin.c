@@ -172,6 +172,11 @@ const struct fl_verdict *fl_cluster_verdict(const struct fl_cluster_status *stat
     return box != NULL && box->verdict.problems != NULL ? &box->verdict : NULL;
 }
 
+const char *fl_cluster_status_id(const struct fl_cluster_status *status)
+{
+    return status != NULL ? RESPONSE_OF(Status, status)->cluster_id : "";
+}
+
 /* Puts the lists of the node at `room`, and returns their end. */
 static void *copy_node(struct fl_node_status *to, const Fencelock__V1__StatusResponse__Node *from,
                        void *room)
