@@ -38,7 +38,9 @@ LABEL org.opencontainers.image.title="Fencelock" \
       org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /image /
 COPY --from=build --chown=65532:0 /volumes /var/lib
-ENV FENCELOCK_DIR=/var/lib/fencelock FENCELOCK_LISTEN=*:3362 FENCELOCK_PEER_LISTEN=*:3363 FENCELOCK_HTTP_LISTEN=*:3364
+# A configuration file overrides the three addresses, and fencelockd refuses a file with another directory.
+ENV FENCELOCK_DIR=/var/lib/fencelock
+ENV FENCELOCK_DEFAULT_LISTEN=*:3362 FENCELOCK_DEFAULT_PEER_LISTEN=*:3363 FENCELOCK_DEFAULT_HTTP_LISTEN=*:3364
 EXPOSE 3362 3363 3364
 USER 65532
 ENTRYPOINT ["/usr/bin/fencelockd"]

@@ -17,7 +17,13 @@
 #define VARIABLE_BYTES 64
 #define ENV_PREFIX     "FENCELOCK_"
 
-enum source { FILES, ENVIRONMENT, COMMAND_LINE };
+/* The container image names its addresses in variables with this prefix. They replace the defaults,
+ * so the operator's file overrides them. */
+#define DEFAULT_PREFIX "FENCELOCK_DEFAULT_"
+/* The image's FENCELOCK_DIR. */
+#define IMAGE_DIR "/var/lib/fencelock"
+
+enum source { DEFAULTS, FILES, ENVIRONMENT, COMMAND_LINE };
 
 struct given {
     struct fl_option_value value; /* owns its strings */
@@ -187,18 +193,43 @@ static const struct row *row_set_by(const char *entry)
                : NULL;
 }
 
+/* Returns the address option whose default the environment entry sets, or NULL. */
+static const struct row *row_preset_by(const char *entry)
+{
+    struct fl_str name;
+
+    if (!fl_str_has_prefix(fl_str_from(entry), FL_STR(DEFAULT_PREFIX)) ||
+        strchr(entry, '=') == NULL)
+        return NULL;
+    entry += strlen(DEFAULT_PREFIX);
+    name = (struct fl_str){entry, strcspn(entry, "=")};
+    return fl_value_is(name, "listen peer-listen http-listen") ? fl_option_row_find(name) : NULL;
+}
+
+/* With this variable, the Debian package checks a service whatever its command line is. */
+static bool asks_for_check(const char *entry)
+{
+    static const char start[] = ENV_PREFIX "CHECK_CONFIG=";
+    bool is_set;
+
+    return strncmp(entry, start, strlen(start)) == 0 &&
+           fl_value_bool(fl_str_from(entry + strlen(start)), &is_set) && is_set;
+}
+
 static void collect_environment(struct collector *c, char **environment)
 {
     for (char **e = environment; *e != NULL; e++) {
-        const struct row *row = row_set_by(*e);
+        enum source source = row_preset_by(*e) != NULL ? DEFAULTS : ENVIRONMENT;
+        const struct row *row = source == DEFAULTS ? row_preset_by(*e) : row_set_by(*e);
         const char *equals = strchr(*e, '=');
         char place[PLACE_BYTES];
 
+        c->options->check_config |= asks_for_check(*e);
         /* Ignore an empty list, because deployment templates leave unused lists empty. */
         if (row == NULL || (equals[1] == '\0' && (row->traits & COMMAS) != 0))
             continue;
         snprintf(place, sizeof place, "the environment variable %.*s", (int)(equals - *e), *e);
-        add_given(c, ENVIRONMENT, row, equals + 1, place);
+        add_given(c, source, row, equals + 1, place);
     }
 }
 
@@ -414,11 +445,28 @@ static void note_origin(struct fl_buf *origin, const struct given *given,
         fl_buf_clear(origin);
     if (given->source != FILES)
         fl_buf_printf(origin, "%s",
-                      given->source == ENVIRONMENT ? given->value.place : "the command line");
+                      given->source == COMMAND_LINE ? "the command line" : given->value.place);
     else if (is_added && earlier->path == given->path)
         fl_buf_printf(origin, "%u", given->line);
     else
         fl_buf_printf(origin, "%s, line %u", FL_PATH_SHOWN(given->path), given->line);
+}
+
+/* In a container, the operator may not know that the image's variable overrides the file, and the
+ * data would miss its volume. To prefer the file instead could take a node away from its data. */
+static int check_overridden_dir(struct collector *c, const struct given *loser,
+                                const struct given *winner)
+{
+    if (strcmp(loser->value.row->name, "dir") != 0 || loser->source != FILES ||
+        winner->source != ENVIRONMENT || strcmp(winner->value.text, IMAGE_DIR) != 0 ||
+        fl_str_equal(fl_value_path(fl_str_from(loser->value.text)), FL_STR(IMAGE_DIR)))
+        return FL_OK;
+    snprintf(c->why, WHY_BYTES,
+             "%s contradicts FENCELOCK_DIR=" IMAGE_DIR ", which the container image sets. Remove "
+             "that line and mount the volume at " IMAGE_DIR
+             ", or set FENCELOCK_DIR to the directory that you want",
+             loser->value.place);
+    return FL_E_INVALID;
 }
 
 static int apply_all(struct collector *c)
@@ -442,6 +490,8 @@ static int apply_all(struct collector *c)
             /* A value that is overridden must still be valid. */
             r = fl_option_value_read(&overridden, &given->value, c->why);
             fl_options_deinit(&overridden);
+            if (r == FL_OK)
+                r = check_overridden_dir(c, given, winner[option]);
             if ((given->value.row->traits & LIST) != 0)
                 fl_warnings_add(&o->warnings,
                                 "%s overrides the list that is set in %s. The two lists are not "
@@ -449,7 +499,8 @@ static int apply_all(struct collector *c)
                                 winner[option]->value.place,
                                 given->source == FILES ? FL_PATH_SHOWN(given->path)
                                                        : given->value.place);
-            else if (winner[option]->value.text[0] == '\0' && given->value.text[0] != '\0')
+            else if (given->source != DEFAULTS && winner[option]->value.text[0] == '\0' &&
+                     given->value.text[0] != '\0')
                 fl_warnings_add(
                     &o->warnings,
                     "%s is empty, which turns off %s: to use that setting, remove the empty one",
