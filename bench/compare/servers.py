@@ -11,7 +11,7 @@ import tempfile
 import urllib.request
 
 from fence import postgres
-from rig import DAEMON, ROOT, Server, free_ports, wait_for
+from rig import DAEMON, ROOT, TRUSTING, Server, free_ports, wait_for
 from rig.conditions import ENDS_WITH_US, Conditions
 from rig.processes import TICK
 from scenarios import servers as shared
@@ -180,7 +180,7 @@ class Fencelock(Servers):
         super().__init__(range(1, n + 1))
         self.bed = shared.Nodes(n, program, conditions, options=options)
         self.bed.hosts = {i: machines.host(i) for i in self.ids}
-        self.bed.entries = {i: machines.enter(i) for i in self.ids}
+        self.bed.entries = {i: [*machines.enter(i), *TRUSTING] for i in self.ids}
         self.addresses = {i: self.bed.endpoints([i]) for i in self.ids}
 
     @staticmethod

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import released
 from rig import BUILD, PATIENCE, Certs, Daemon, Server, environment, run, wait_for
-from rig.netbox import Netbox, can_part_networks
+from rig.netbox import TRUSTING, Netbox, can_part_networks
 
 LOOPBACK = "127.0.0.1"
 HOSTS = {1: "10.99.0.1", 2: "10.99.0.2", 3: "10.99.0.2"}
@@ -30,7 +30,7 @@ class TwoHosts(unittest.TestCase):
         self.nodes: dict[int, Daemon] = {}
 
     def on_host_of(self, node: int) -> list[str]:
-        return ["ip", "netns", "exec", f"{self.box.prefix}-{HOSTS[node].rpartition('.')[2]}"]
+        return [*self.box.enter(HOSTS[node].rpartition(".")[2]), *TRUSTING]
 
     def start(self, node: int, peers: Sequence[str], host: str = "", build: str = BUILD, port: int = 0) -> Daemon:
         """Starts or restarts the node, with a certificate that names only `host`."""

@@ -10,7 +10,7 @@ from .daemon import Daemon
 from .dev import Dev, throw_away_node
 from .disks import DiskBed, can_have_disks
 from .files import replace_file
-from .netbox import can_part_networks
+from .netbox import TRUSTING, can_part_networks
 from .paths import BIN, BUILD, DAEMON, FENCES, MEMORY, ROOT, TOOL
 from .ports import free_address, free_port, free_ports, is_listening
 from .processes import Process, Server, cpu_seconds, environment, output, run, started_with, stolen_seconds, tool

@@ -15,7 +15,7 @@ import tempfile
 import time
 
 from .daemon import Daemon
-from .netbox import Netbox
+from .netbox import TRUSTING, Netbox
 from .paths import DAEMON, MEMORY, TOOL
 from .ports import free_address, free_port
 from .processes import Process, run
@@ -108,9 +108,7 @@ class Bed:
         self.net("heal * *")
 
     def host_command(self, host, command):
-        """Nobody else reaches the box's network. Earlier releases ignore the variable, but refuse the option."""
-        there = ["ip", "netns", "exec", f"{self.box.prefix}-{host}", "env", "FENCELOCK_TRUSTED_NETWORK=yes"] if self.box else []
-        return [*there, *command]
+        return [*self.box.enter(host), *TRUSTING, *command] if self.box else command
 
     def peer(self, i):
         return f"{self.hosts[i]}:{self.peer_ports[i]}"

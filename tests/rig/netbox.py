@@ -5,6 +5,9 @@ import subprocess
 
 from .paths import BUILD
 
+# The words that let a node listen without TLS or rules in a test's own network. Earlier releases ignore the variable.
+TRUSTING = ["env", "FENCELOCK_TRUSTED_NETWORK=yes"]
+
 
 def can_part_networks():
     """Whether this machine lets us make network namespaces joined by TUN devices; says why not."""
@@ -32,6 +35,10 @@ class Netbox:
         answer = self.socket.recv(500).decode()
         assert answer.startswith("ok"), f"{command}: {answer}"
         return answer
+
+    def enter(self, host):
+        """The words that run a command on this host."""
+        return ["ip", "netns", "exec", f"{self.prefix}-{host}"]
 
     def close(self):
         self.socket.close()

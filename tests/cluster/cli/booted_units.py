@@ -49,7 +49,7 @@ class Case(unittest.TestCase):
 
     def config(self, directory="/var/lib/fencelock", port=3362):
         return f"node_id = 1\ndir = {directory}\npeer = 1={self.address}:{port + 1}\n" \
-               f"listen = {self.address}:{port}\npeer_listen = {self.address}:{port + 1}\n"
+               f"listen = {self.address}:{port}\npeer_listen = {self.address}:{port + 1}\ntrusted_network = yes\n"
 
     def machine(self, name):
         machine = self.enterContext(Machine(site, f"{name}-{self.address.rpartition('.')[2]}"))
@@ -119,6 +119,64 @@ class Node(Case):
         self.node.write(f"{UNITS}/fencelockd.service.d/override.conf", drop_in)
         self.node.sh("systemctl daemon-reload; systemctl start fencelockd")
         self.token()
+
+
+class PackageUpgrade(Case):
+    """The package's postinst, with a restart in place of debhelper's lines. scripts/try-packages runs it through apt."""
+
+    def setUp(self):
+        super().setUp()
+        script = pathlib.Path(ROOT, "debian/fencelockd.postinst").read_text()
+        self.node.write("/root/postinst", script.replace("#DEBHELPER#", "systemctl try-restart fencelockd"), 0o755)
+        self.start_node()
+        # As the last release would, the process now runs with a file that the new release refuses.
+        self.node.write(CONFIG, self.config().replace("trusted_network = yes\n", ""))
+
+    def drop_in(self, *lines):
+        self.node.write(f"{UNITS}/fencelockd.service.d/override.conf", "\n".join(["[Service]", *lines, ""]))
+
+    def upgrade(self, code=0):
+        """Checks that the service runs afterwards, and was restarted only by a successful upgrade."""
+        pid = self.node.show("fencelockd", "MainPID")
+        said = self.node.sh("/root/postinst configure 0.12.0 2>&1", code=code)
+        self.token()
+        self.assertEqual(self.node.show("fencelockd", "MainPID") == pid, code != 0)
+        self.assertEqual(self.node.sh("systemctl list-units --all --no-legend '*-check.service' | grep fencelock; "
+                                      "ls /run /run/systemd/system | grep fencelockd-check", code=1), "")
+        return said
+
+    def test_an_open_node_keeps_running_until_the_printed_remedy_is_applied(self):
+        said = self.upgrade(code=1)
+        self.assertRegex(said, "(?s)open to the network without TLS.*fencelock setup.*dpkg --configure -a")
+        self.drop_in(re.search(r"Environment=\S+", said)[0])
+        self.assertEqual(self.upgrade(), "")
+
+    def test_the_check_has_the_settings_of_each_kind_of_drop_in(self):
+        self.node.write("/etc/default/fencelockd", "FENCELOCK_TRUSTED_NETWORK=yes\n", 0o600)
+        self.node.write("/root/trusted.conf", "trusted_network = yes\n", 0o600)
+        start = f"/usr/bin/fencelockd --config {CONFIG}"
+        for lines in (["EnvironmentFile=/etc/default/fencelockd"],
+                      ["ExecStart=", f"ExecStart={start} \\", "  --trusted-network"],
+                      ["ExecStart=", f"ExecStart=/bin/sh -c 'exec {start} --trusted-network'"],
+                      ["LoadCredential=more:/root/trusted.conf", "ExecStart=", f"ExecStart={start} --config %d/more"],
+                      ["LoadCredential=more:/root/trusted.conf", "ExecStart=",
+                       f"ExecStart={start} --config /run/credentials/fencelockd.service/more"]):
+            with self.subTest(lines):
+                self.drop_in(*lines)
+                self.upgrade()
+
+    def test_the_check_runs_as_the_service_s_user_and_runs_none_of_its_hooks(self):
+        self.node.write("/etc/fencelock/rules", "serial 1\nanonymous all *\n", 0o600)
+        self.drop_in("Environment=FENCELOCK_TRUSTED_NETWORK=yes FENCELOCK_RULES=/etc/fencelock/rules",
+                     "ExecStopPost=+touch /root/hook", "[Unit]", "OnFailure=poweroff.target")
+        self.assertRegex(self.upgrade(code=1), "/etc/fencelock/rules.*Permission denied")
+        self.node.sh("test ! -e /root/hook")
+
+    def test_a_stopped_service_is_not_checked_and_the_service_can_read_copied_keys(self):
+        self.node.sh("systemctl stop fencelockd; /root/postinst configure 0.12.0")
+        self.assertEqual(self.node.show("fencelockd", "ActiveState"), "inactive")
+        self.node.sh("cd /root; fencelock setup host; cp cluster/node-1/* /etc/fencelock; "
+                     f"runuser -u fencelock -- fencelockd --config {CONFIG} --check-config")
 
 
 class Service(Case):

@@ -225,7 +225,7 @@ class Http(unittest.TestCase):
 
     def test_names_and_origins_are_those_that_were_configured(self):
         """On all addresses, where DNS rebinding gets to; behind a reverse proxy; and with a scraper that has a name for us."""
-        options = ["--http-listen", "*:0", "--http-host", "locks.example,tunnel.example:8443"]
+        options = ["--http-listen", "*:0", "--trusted-network", "--http-host", "locks.example,tunnel.example:8443"]
         with Bed(nodes=1, options=options) as bed:
             address = f"127.0.0.1:{bed.nodes[1].process.http.rsplit(':', 1)[1]}"
 

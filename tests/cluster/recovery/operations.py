@@ -23,9 +23,15 @@ def commands(heading, name="cluster.md"):
     return re.findall(r"^ {4,}(\S.*)", section, re.M)
 
 
-START, INIT = commands("Start a cluster")
-START_NEW, ADD = commands("Add a node")
-REPLACE, REMOVE = commands("Replace or remove a node")
+def for_node(command, written, node):
+    return re.sub(rf"(?<=[ .]){written}(?=[ =:]|$)", str(node), command)
+
+
+START, INIT = commands("Without TLS and rules")
+# A node that joins. security/secured.py adds one with `fencelock setup`.
+START_NEW = for_node(START.partition(" --peer ")[0], 1, 6) + START[START.index(" --peer "):] + " --peer 6=10.0.0.6:3363"
+ADD = for_node(commands("Add a node")[1], 4, 6)
+REPLACE, REMOVE = (for_node(command, 4, 6) for command in commands("Replace or remove a node"))
 RENEW, = commands("A node that lost its data")
 BACK_UP, CHECK_BACKUP, _ = commands("Back up and restore")  # disasters.py has the pipe
 RESTORE_AS_WRITTEN, START_RESTORED, _ = commands("From a backup", "recovery.md")
@@ -33,10 +39,6 @@ RESTORE = RESTORE_AS_WRITTEN.partition("--leases-ended")[0].strip()  # FENCELOCK
 START_ALONE = START_RESTORED.replace("...", "--listen 10.0.0.1:3362 --peer-listen 10.0.0.1:3363")
 KEEP_SURVIVOR, RESTORE_SURVIVOR = commands("From a surviving node", "recovery.md")
 CONVERT, = commands("Convert a cluster", "../../CHANGELOG.md")
-
-
-def for_node(command, written, node):
-    return re.sub(rf"(?<=[ .]){written}(?=[ =:])", str(node), command)
 
 
 class Machines(unittest.TestCase):

@@ -1,5 +1,4 @@
 """Every command that writes files: who may read them, and whether they are on disk when the command reports success."""
-import fnmatch
 import os
 import pathlib
 import re
@@ -12,6 +11,8 @@ from rig import BIN, Bed, Daemon, Dev, call_http, free_address, run, wait_for
 
 # The first pattern that matches counts. All other files and directories are for their owner alone.
 MODES = {"*.crt": 0o644, "*.crt.[0-9]": 0o644, "credentials": 0o644, "audit.log": 0o640,
+         "*.conf": 0o644, "fencelock.env": 0o644,
+         "cluster/node-*/*.key": 0o640,  # in a private folder, and for the service's group after a copy
          "previous-*": 0o770,  # a pod may return as another user of the same group
          "dev.json": 0o666, "pid": 0o666}  # no secrets, so the umask decides
 
@@ -23,6 +24,7 @@ COMMANDS = {
     "fencelock cert a --renew": "fencelock cert a",
     "fencelock cert ca --renew": "fencelock cert a && touch certs/ca.key.new",
     "fencelock cert ca --drop-old": "fencelock cert a && fencelock cert ca --renew",
+    "fencelock setup a": "",
     "fencelock credential a --add credentials > secret": "",
     "fencelock credential a --json > secret": "install -m 640 /dev/null secret",
     "fencelock acquire lease/$$ --lease 1m --hold-session in/lease": "mkdir -m 700 in",
@@ -142,7 +144,7 @@ class Modes(Case):
         self.assertTrue(paths)
         for path in paths:
             private = 0o700 if path.is_dir() else 0o600
-            wanted = next((mode for pattern, mode in MODES.items() if fnmatch.fnmatch(path.name, pattern)), private)
+            wanted = next((mode for pattern, mode in MODES.items() if path.match(pattern)), private)
             self.assertEqual(oct(stat.S_IMODE(path.stat().st_mode)), oct(wanted), path)
 
     def test_files_of_commands(self):

@@ -13,9 +13,9 @@ test('stores', python,
     args: ['-m', 'unittest', '-v', 'command', 'store_sqlite', 'store_redis', 'store_postgresql.Kit', 'store_mysql.Kit',
         'postgresql_set_up', 'postgresql_loads', 'postgresql_guards', 'postgresql_checklist', 'without_kit.SQLite',
         'first_claims', 'snapshots.MariaDB', 'snapshots.OlderMariaDB', 'several_claims.PostgreSQL',
-        'several_claims.MariaDB'],
+        'several_claims.MariaDB', 'published_files'],
     env: stores_environment,
-    depends: fencelock_tool,
+    depends: [fencelock_tool, fencelockd],
     suite: 'fence', timeout: 600)
 
 foreach name, cases : {
