@@ -122,7 +122,7 @@ class Node(Case):
 
 
 class PackageUpgrade(Case):
-    """The package's postinst, with a restart in place of debhelper's lines. scripts/try-packages runs it through apt."""
+    """The package's postinst, with a restart for debhelper's lines. scripts/try-packages runs it through apt."""
 
     def setUp(self):
         super().setUp()

@@ -74,7 +74,8 @@ class Exposure(unittest.TestCase):
             self.assertIn("1 serving", run(DAEMON, "--probe", *exposed).stdout)
             bed.tool("backup", self.dir / "backup.flb")
         run(DAEMON, "--check-backup", self.dir / "backup.flb", *exposed)
-        tool("restore", self.dir / "backup.flb", "--dir", self.dir / "restored", "--leases-ended", "--old-ttl=0", *exposed)
+        tool("restore", self.dir / "backup.flb", "--dir", self.dir / "restored", "--leases-ended", "--old-ttl=0",
+             *exposed)
         self.assertNotIn("open to the network", tool("convert", self.dir / "none", "--dir", self.dir / "converted",
                                                      *exposed, code=None).stderr)
 

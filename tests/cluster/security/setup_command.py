@@ -25,7 +25,8 @@ class Case(unittest.TestCase):
         """As fencelockd reads them. It also checks the certificate, and must have no warning."""
         text = (self.dir / folder / "fencelockd.conf").read_text()
         (self.dir / "here.conf").write_text(text.replace("/etc/fencelock", folder))
-        said = output("sh", "-c", '"$0" --config here.conf --check-config 2>&1', DAEMON, cwd=self.dir, env=environment())
+        said = output("sh", "-c", '"$0" --config here.conf --check-config 2>&1', DAEMON,
+                      cwd=self.dir, env=environment())
         self.assertNotIn(" warn ", said)
         return dict(re.findall(r"(?m)^(\w+) = (.*)  #", said))
 
@@ -70,7 +71,8 @@ class NewCluster(Case):
         self.setup("b", "--cluster", "eu")
         shutil.move(self.dir / "certs", self.dir / "ours")
         self.setup("c", "--cluster", "us", "--ca", "ours", "--dir", "west")
-        self.assertEqual(len({(self.dir / name / "node-1/ca.crt").read_text() for name in ("cluster", "eu", "west")}), 1)
+        cas = {(self.dir / name / "node-1/ca.crt").read_text() for name in ("cluster", "eu", "west")}
+        self.assertEqual(len(cas), 1)
         self.assertEqual(self.settings("west/node-1")["cluster"], "us")
         self.assertFalse((self.dir / "certs").exists())
         tool("cert", "us-1", "--renew", "--dir", self.dir / "ours")
@@ -99,7 +101,8 @@ class NewCluster(Case):
         self.assert_refused(["a", "--dir=no/such"], "no/such: No such file", 70)
 
     def test_no_file_is_overwritten(self):
-        for name in "cluster/node-2", "cluster/client.conf", "cluster/ops.secret", "certs/node-3.key", "certs/node-1.crt":
+        for name in ("cluster/node-2", "cluster/client.conf", "cluster/ops.secret", "certs/node-3.key",
+                     "certs/node-1.crt"):
             path = self.dir / name
             path.parent.mkdir(exist_ok=True)
             path.symlink_to("elsewhere")

@@ -1,5 +1,6 @@
-"""A machine without a key or a secret tries each port of a node that has the package's or the image's settings. The node
-and the stranger have a network namespace each. The control is a node on a trusted network, where every attempt works."""
+"""A machine without a key or a secret tries each port of a node that has the package's or the image's settings.
+
+Each has its own network namespace. The control is a node on a trusted network, where every attempt works."""
 import json
 import pathlib
 import re
@@ -45,7 +46,8 @@ class Case(unittest.TestCase):
         return run(*self.box.enter(host), *command, cwd=self.dir, env=environment(**variables), code=None)
 
     def spawn(self, config, **variables):
-        for there, here in ("10.0.0.", "10.99.0."), ("/etc/fencelock", "cluster/node-1"), ("/var/lib/fencelock", "data"):
+        for there, here in (("10.0.0.", "10.99.0."), ("/etc/fencelock", "cluster/node-1"),
+                            ("/var/lib/fencelock", "data")):
             config = config.replace(there, here)
         (self.dir / "conf").write_text(config + "disk_reserve = 4MiB\n")
         own = {name: value.replace("/var/lib/fencelock", "data") for name, value in self.variables.items()}
@@ -139,8 +141,8 @@ class ImageSettings(unittest.TestCase):
     def test_a_file_overrides_the_image_s_addresses_and_the_operator_s_variable_overrides_the_file(self):
         for key, port in ("listen", 3362), ("peer_listen", 3363), ("http_listen", 3364):
             line = f"{key} = 127.0.0.1:1"
-            self.assertEqual([self.check("")[key], self.check(line)[key], self.check(line, **{key.upper(): "*:2"})[key]],
-                             [f"*:{port}", "127.0.0.1:1", "*:2"])
+            results = self.check(""), self.check(line), self.check(line, **{key.upper(): "*:2"})
+            self.assertEqual([settings[key] for settings in results], [f"*:{port}", "127.0.0.1:1", "*:2"])
 
     def test_another_directory_in_the_file_is_refused_unless_the_operator_chooses(self):
         self.assertRegex(self.check("dir = /data", code=64), '"dir" in line 3 .* contradicts FENCELOCK_DIR')

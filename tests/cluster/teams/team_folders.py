@@ -58,7 +58,8 @@ class Folders(unittest.TestCase):
         combined.write_text(self.certs.read("ca.crt") + self.certs.read("tester.key"))
         self.assertIn("taken exists already", self.team("add", "new", "--folder=taken", code=70).stderr)
         self.assertIn("No such file", self.team("add", "new", "--folder=no/such", code=70).stderr)
-        self.assertIn("has a private key", self.team("add", "new", "--folder=app", code=70, FENCELOCK_CA=str(combined)).stderr)
+        self.assertIn("has a private key",
+                      self.team("add", "new", "--folder=app", code=70, FENCELOCK_CA=str(combined)).stderr)
         self.assertIn("tester", self.team("add", "tester", "--folder=app", code=70).stderr)
         self.team("add", "new", "--folder=app", code=77, FENCELOCK_CERT="", FENCELOCK_KEY="")
         self.assertEqual(sorted(os.listdir(self.dir)), ["combined.pem", "taken"])
