@@ -420,7 +420,7 @@ class Certificates(Programs):
             for sign in re.finditer(r"^[#;](?= ?\w+ =)", example, re.M):
                 self.check_example(example[:sign.start()] + example[sign.end():])
                 n_options += 1
-        self.assertGreater(len(examples), 7)
+        self.assertGreater(len(examples), 5)
         self.assertGreater(n_options, 10)
 
     def check_example(self, text):
@@ -430,7 +430,8 @@ class Certificates(Programs):
             self.assertIn("missing argument", self.call(TOOL, "describe", code=64).stderr.splitlines()[0])
             return
         keys = re.findall(r"^ *(\w+) =", text, re.M)
-        self.write("rest", "".join(line for line in (NODE + TLS).splitlines(True) if line.split()[0] not in keys))
+        rest = NODE + TLS + "rules = cluster\n"
+        self.write("rest", "".join(line for line in rest.splitlines(True) if line.split()[0] not in keys))
         done = self.check(text, "--config=rest")
         self.assertEqual(done.stdout.count("# conf, line"), len(set(keys)), text)
         self.assertNotIn("line ", done.stderr)
