@@ -162,6 +162,16 @@ static bool check_cluster_name(struct cli_common *common, const char *name)
     return common->exit_code == -1;
 }
 
+static bool read_shared_name(struct setup_command *o)
+{
+    if (o->shared_name == NULL)
+        return true;
+    if (read_host(o->common, o->shared_name, o->setup.shared_name) &&
+        strchr(o->setup.shared_name, ':') != NULL)
+        cli_usage_error(o->common, "--name cannot be an IPv6 address: give it a name in DNS");
+    return o->common->exit_code == -1;
+}
+
 /* The absolute paths go into client.conf. */
 static bool check_path(struct cli_common *common, const char *path)
 {
@@ -203,13 +213,11 @@ static int plan(struct setup_command *o, int argc, char **argv)
     if (o->cluster != NULL && strcmp(o->cluster, setup->cluster) != 0)
         return cli_usage_error(common, "the nodes in %s belong to the cluster \"%s\": check --dir",
                                FL_PATH_SHOWN(setup->dir), setup->cluster);
-    return check_cluster_name(common, setup->cluster) && check_path(common, setup->dir) &&
-                   check_path(common, setup->ca_dir) &&
-                   (o->shared_name == NULL ||
-                    read_host(common, o->shared_name, setup->shared_name)) &&
-                   add_nodes(o, argc, argv) && check_ca(o, is_ca_named)
-               ? 0
-               : common->exit_code;
+    if (!check_cluster_name(common, setup->cluster) || !check_path(common, setup->dir) ||
+        !check_path(common, setup->ca_dir) || !read_shared_name(o) || !add_nodes(o, argc, argv) ||
+        !check_ca(o, is_ca_named))
+        return common->exit_code;
+    return 0;
 }
 
 static int setup(struct cli_common *common, int argc, char **argv)

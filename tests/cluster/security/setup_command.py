@@ -96,7 +96,8 @@ class NewCluster(Case):
                 (["a", "--zones=x,"], "1 to 63 bytes"), (["a", "--zones=x\nrules = y"], "1 to 63 bytes"),
                 (["a", "--name=b:1"], "neither a host name"), (["a", "--name="], "neither a host name"),
                 (["a", "--cluster=../x"], "cluster's name"), (["a", "--cluster="], "cluster's name"),
-                (["a", "--ca=typo"], "typo has no CA"), (["a", "--dir=x\ny"], "one line")):
+                (["a", "--ca=typo"], "typo has no CA"), (["a", "--dir=x\ny"], "one line"),
+                (["a", "--name=fd00::1"], "a name in DNS")):
             self.assert_refused(arguments, words)
         self.assert_refused(["a", "--dir=no/such"], "no/such: No such file", 70)
 
