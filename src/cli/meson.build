@@ -31,6 +31,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'keys/setup_files.c',
     'keys/setup_steps.c',
     'kubernetes/kube_api.c',
+    'kubernetes/kube_ca.c',
     'kubernetes/kube_plan.c',
     'kubernetes/kube_release.c',
     'kubernetes/kube_volumes.c',

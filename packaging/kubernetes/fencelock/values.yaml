@@ -71,13 +71,15 @@ extraVolumeMounts: []
 
 jobs: {} # the pods that carry out a change
 
-# TLS on all ports. Set one of the two.
+# The nodes' certificate. If neither is set, the chart creates a CA in the Secret RELEASE-tls, or
+# with config.trusted_network uses no TLS.
 tls:
   secret: "" # with ca.crt, tls.crt and tls.key
-  issuer: {} # of cert-manager: {name: NAME, kind: ClusterIssuer}
+  issuer: {} # of cert-manager: {name: NAME, kind: Issuer}
 
 # "cluster": the cluster stores its teams, and the nodes' certificate is the first administrator.
-# Needs tls. Without this value or accessSecret, any client has full access.
+# That is the default, except with accessSecret, or with trusted_network, rules or
+# "tls_client_certs: require" in config.
 access: ""
 # For a cluster without an access document: a Secret with the files "rules" and "credentials".
 accessSecret: ""
@@ -110,3 +112,4 @@ restore:
 # More options of fencelockd: docs/reference/configuration.md.
 config:
   auto_replace: 30s # the time until a node that lost its volume is replaced
+#  trusted_network: true # no TLS or teams by default: every pod can take and release any lock

@@ -10,7 +10,13 @@
 #define KUBE_APPS      "/apis/apps/v1"
 #define KUBE_DISCOVERY "/apis/discovery.k8s.io/v1"
 
-enum { KUBE_UNAUTHORIZED = 401, KUBE_FORBIDDEN = 403, KUBE_NOT_FOUND = 404, KUBE_NOT_NOW = 429 };
+enum {
+    KUBE_UNAUTHORIZED = 401,
+    KUBE_FORBIDDEN = 403,
+    KUBE_NOT_FOUND = 404,
+    KUBE_CONFLICT = 409,
+    KUBE_NOT_NOW = 429
+};
 
 struct kube_api {
     SSL_CTX *tls;

@@ -303,12 +303,36 @@ static struct kube_step refuse_less_security(const struct kube_state *s)
     if (s->wants_tls || !s->pods[highest(those(s, would_lose_security))].has_tls)
         return step_of(KUBE_REFUSE, 0,
                        "this change removes accessSecret or \"access: cluster\", but the cluster's "
-                       "access rules "
-                       "would still apply. Did you forget to pass your Helm values?" UNCHANGED);
+                       "access rules would still apply. Did you forget to pass your Helm values? "
+                       "If the cluster has an access document, set \"access: cluster\"" UNCHANGED);
     return step_of(
         KUBE_REFUSE, 0,
         "this change turns off TLS, which would cause an outage. Did you forget to pass your Helm "
         "values? If you do want to turn TLS off, delete the StatefulSet first" UNCHANGED);
+}
+
+/* Returns whether an existing release would get a CA that its clients do not have (KP13). */
+static bool gets_new_ca(const struct kube_state *s)
+{
+    bool exists = s->cluster_id[0] != '\0' || those(s, is_ready) != 0;
+
+    return exists && s->wants_own_ca && (s->is_own_ca_missing || those(s, switches_tls) != 0);
+}
+
+static struct kube_step refuse_new_ca(const struct kube_state *s)
+{
+    if (those(s, switches_tls) != 0)
+        return step_of(KUBE_REFUSE, 0,
+                       "the chart turns on TLS by default, but this release runs without it, so "
+                       "its clients would lose their locks. If only trusted pods can reach it, set "
+                       "config.trusted_network to true. Otherwise follow \"Secure an existing "
+                       "cluster\" on the Kubernetes page of the manual" UNCHANGED);
+    return step_of(
+        KUBE_REFUSE, 0,
+        "this release has a cluster, but not the Secret with the chart's CA, and its "
+        "clients would not trust a new CA. Did you forget to pass your Helm values? If "
+        "the cluster ran without TLS, set config.trusted_network to true. If the Secret "
+        "is lost, see \"Use your own CA\" on the Kubernetes page of the manual" UNCHANGED);
 }
 
 /* Returns whether the change would lock out the clients of an existing cluster (KP12). If all pods
@@ -322,12 +346,12 @@ static bool lacks_document(const struct kube_state *s)
 
 static struct kube_step refuse_without_document(const struct kube_state *s)
 {
-    return step_of(
-        KUBE_REFUSE, 0,
-        "\"access: cluster\" would lock out the clients of cluster %s, in which no access "
-        "document was found. Keep the earlier values until the nodes run this release "
-        "with TLS, and you have run \"fencelock access import\"" UNCHANGED,
-        s->cluster_id);
+    return step_of(KUBE_REFUSE, 0,
+                   "\"access: cluster\", which is the default, would lock out the clients of "
+                   "cluster %s, in which no access document was found. Keep your accessSecret, or "
+                   "else set config.trusted_network to true, until the nodes run this release with "
+                   "TLS and you have run \"fencelock access import\"" UNCHANGED,
+                   s->cluster_id);
 }
 
 static struct kube_step refuse_without_rights(const struct kube_state *s)
@@ -416,6 +440,8 @@ struct kube_step kube_plan_before(const struct kube_state *s)
 
     if (s->unreadable_level != 0 && !s->is_restoring)
         return refuse_old_image(s);
+    if (gets_new_ca(s))
+        return refuse_new_ca(s);
     if (s->replicas == 0)
         return lacks_document(s) ? refuse_without_document(s) : done;
     /* If no node serves, continue: the same deployment may still create the Secret. */
@@ -670,6 +696,8 @@ struct kube_step kube_plan_after(const struct kube_state *s)
         return refuse_old_image(s);
     if (those(s, would_lose_security) != 0)
         return refuse_less_security(s);
+    if (gets_new_ca(s))
+        return refuse_new_ca(s);
     if (lacks_document(s))
         return refuse_without_document(s);
     if (those(s, switches_tls) != 0)

@@ -23,7 +23,8 @@
  * KP11 A working voter restarts only when the clients of the previous restart have had time to
  *      reconnect. Their handshakes may still be queued at this voter.
  * KP12 The chart creates an access document only for a cluster that it has formed for one. Any
- *      other cluster gets `rules = cluster` only once it has a document. */
+ *      other cluster gets `rules = cluster` only once it has a document.
+ * KP13 Only a new release gets the chart's own CA, and nothing replaces that CA. */
 #ifndef FL_CLI_KUBERNETES_KUBE_PLAN_H
 #define FL_CLI_KUBERNETES_KUBE_PLAN_H
 
@@ -84,6 +85,8 @@ struct kube_state {
     /* The settings that the Helm change asks for. */
     unsigned nodes;
     bool wants_tls, wants_rules, wants_document;
+    /* The values name no certificate, so the nodes use the Secret that the chart creates. */
+    bool wants_own_ca, is_own_ca_missing;
     /* A file that the nodes need but their Secrets lack, or NULL if none is missing.
      * `missing_value` is the chart's value that requires the file. */
     const char *missing_file, *missing_value;

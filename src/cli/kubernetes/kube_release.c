@@ -62,8 +62,10 @@ static void find_missing_file(struct kube_release *r)
     for (const char *const *option = r->node_options; *option != NULL; option++) {
         bool is_tls = fl_str_has_prefix(fl_str_from(*option), FL_STR("--tls-"));
         bool is_redis = fl_str_has_prefix(fl_str_from(*option), FL_STR("--redis-"));
+        const char *missing = missing_file_of(*option);
 
-        s->missing_file = is_tls && r->is_certificate_issued ? NULL : missing_file_of(*option);
+        s->is_own_ca_missing |= is_tls && s->wants_own_ca && missing != NULL;
+        s->missing_file = is_tls && (r->is_certificate_issued || s->wants_own_ca) ? NULL : missing;
         s->missing_value = is_tls ? "tls.secret" : is_redis ? "redisSecret" : "accessSecret";
         if (s->missing_file != NULL)
             return;
@@ -514,6 +516,7 @@ bool kube_release_read(struct kube_release *r)
         .wants_tls = wants_option(r, TLS_OPTION),
         .wants_rules = wants_option(r, RULES_OPTION),
         .wants_document = wants_option(r, DOCUMENT_OPTION),
+        .wants_own_ca = r->own_ca_directory != NULL,
         .is_restoring = s->is_restoring,
         .has_other_template =
             !fl_str_equal(fl_str_from(revision_of(kube_get(r->stateful_set, "spec/template"))),

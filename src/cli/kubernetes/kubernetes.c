@@ -15,6 +15,7 @@
 #include "base/file.h"
 #include "cli/cluster/backup_series.h"
 #include "cli/daemon.h"
+#include "cli/kubernetes/kube_ca.h"
 #include "cli/kubernetes/kube_volumes.h"
 #include "cli/kubernetes/kube_zones.h"
 #include "core/types.h"
@@ -529,7 +530,13 @@ static int run_check(struct job *job)
         code = follow(job, kube_plan_before);
     if (code == 0)
         code = kube_volumes_enlarge(r, job->volume_size);
-    return code == 0 && needs_new_stateful_set(job) ? delete_stateful_set(job) : code;
+    if (code == 0 && needs_new_stateful_set(job))
+        code = delete_stateful_set(job);
+    /* This comes last. With kustomize, the cluster forms as soon as the Secret exists, and this Job
+     * would then see an existing release. */
+    if (code == 0 && r->state.is_own_ca_missing)
+        code = kube_ca_create(&r->api, r->name, r->own_ca_directory);
+    return code;
 }
 
 static int run_apply(struct job *job)
@@ -626,6 +633,7 @@ static int kubernetes(struct cli_common *common, int argc, char **argv)
                                          {"revision", cli_text, &r->revision},
                                          {"nodes", cli_u32, &r->state.nodes, 3, KUBE_NODES_MAX},
                                          {"cert-manager", cli_flag, &r->is_certificate_issued},
+                                         {"own-ca", cli_path, &r->own_ca_directory},
                                          {"wait", cli_time, &job.wait_ms},
                                          {"volume-size", cli_text, &job.volume_size},
                                          {"backup-size", cli_text, &job.backup_size},
@@ -675,6 +683,8 @@ const struct cli_command cli_kubernetes = {
             "  --nodes N                  desired number of nodes\n"
             "  --cert-manager             accept a missing TLS Secret, because cert-manager\n"
             "                             will create it\n"
+            "  --own-ca DIR               use the chart's CA. For a new release, \"check\"\n"
+            "                             creates it in DIR, and stores it in a Secret\n"
             "  --wait TIME                how long one step may take (default 4m)\n"
             "  --volume-size SIZE         desired size of each node's volume\n"
             "  --backup-size SIZE         provide a volume of this size for backups\n"

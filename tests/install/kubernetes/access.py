@@ -1,61 +1,170 @@
-"""The access document of a release, on the control plane of procedures.py."""
+"""The chart's CA and the access document, on the control plane of procedures.py."""
+import os
+import re
 import shlex
+import ssl
 import subprocess
 
 import yaml
 
-from procedures import Release, from_page, main, setUpModule  # noqa: F401
-from rig import PATIENCE, environment, tool, wait_for
+import procedures
+from procedures import CHART, RELEASES, TRUSTED, Release, from_page, image_of
+from releases import released
+from rig import BIN, DAEMON, PATIENCE, ROOT, ask_http, environment, output, run, tool, wait_for
 
 DENIED = 77
+setUpModule = procedures.setUpModule
 
 
-class Teams(Release):
-    def in_pod(self, *arguments):
-        return self.kubelet.nodes()[1].execute("/usr/bin/fencelock", *arguments, stderr=subprocess.DEVNULL)
+class Defaults(Release):
+    """A release whose values say nothing about security."""
 
-    def of_page(self, start):
+    def setUp(self):
+        super().setUp()
+        del self.values["config"]
+
+    def in_pod(self, *arguments, **more):
+        try:
+            return self.kubelet.nodes()[1].execute("/usr/bin/fencelock", *arguments, stderr=subprocess.PIPE, **more)
+        except subprocess.CalledProcessError as failure:
+            self.fail(f"{arguments}: {failure.stdout}{failure.stderr}")
+
+    def of_page(self, start, page="kubernetes", folder="operations"):
         """Runs the command of the page that begins so."""
-        command = from_page("kubernetes", rf"kubectl exec fencelock-1 -- fencelock ({start}[^>|\n]*)")
+        command = from_page(page, rf"kubectl exec fencelock-1 -- fencelock ({start}[^>|`\n]*)", folder)
         return self.in_pod(*shlex.split(command))
 
+    def shell(self, script):
+        """With the test's namespace as the default."""
+        kubectl = f'kubectl() {{ {procedures.plane.bin}/kubectl --namespace {self.kubelet.namespace} "$@"; }}'
+        run("bash", "-euo", "pipefail", "-c", f"{kubectl}\n{script}", cwd=self.dir,
+            env=procedures.plane.environment | {"PATH": f"{BIN}:{os.environ['PATH']}"})
+
     def add_team(self):
-        (self.dir / "payments").write_text(self.of_page("team add payments"))
-        self.client["CREDENTIAL_FILE"] = self.dir / "payments"
+        (self.dir / "payments.secret").write_text(self.of_page("team add payments"))
+        self.client["CREDENTIAL_FILE"] = self.dir / "payments.secret"
+
+    def connect(self):
+        """As the page does, except that the team may also hold the lock of these tests."""
+        (self.dir / "payments.secret").write_text(self.in_pod("team", "add", "payments", "--prefix=*"))
+        self.trust_ca()
+        self.client["CREDENTIAL_FILE"] = self.dir / "payments.secret"
+
+    def trust_ca(self):
+        self.shell(from_page("kubernetes", r"(?s)```sh\n(kubectl get secret fencelock-tls .*?)```"))
+        self.client |= {"CA": self.dir / "ca.crt", "SERVER_NAME": f"fencelock.{self.kubelet.namespace}"}
+
+    def attempt(self, *arguments, **changes):
+        client = {key: value for key, value in (self.client | changes).items() if value is not None}
+        return tool(*arguments, env=environment(**client), cwd=self.dir, code=None).returncode
 
     def exit_code(self, **changes):
-        client = {key: value for key, value in (self.client | changes).items() if value is not None}
-        return tool("run", "payments/1", "--wait=1m", "--timeout=30s", "--", "true", env=environment(**client),
-                    code=None).returncode
+        return self.attempt("run", "payments/1", "--wait=1m", "--timeout=30s", "--", "true", **changes)
 
     def record(self):
         return self.kubelet.call("GET", "configmaps/fencelock-cluster")["data"]
 
-    def close(self):
-        self.create_secrets()
-        self.use_tls()
-        self.values |= {"tls": {"secret": "tls"}, "access": "cluster"}
+    def secret(self):
+        secret = self.kubelet.call("GET", "secrets/fencelock-tls")
+        return secret and (secret["metadata"]["uid"], secret["data"])
+
+    def uninstall(self):
+        self.helm("uninstall", "fencelock")
+        wait_for(lambda: not self.kubelet.nodes(), "the end of the nodes")
 
 
-class Document(Teams):
-    def test_a_new_cluster_admits_only_its_teams(self):
-        self.close()
-        self.upgrade()
+class NewRelease(Defaults):
+    def test_a_stranger_is_refused_at_each_port(self):
+        notes = self.upgrade()
         self.assertEqual(self.in_pod("access", "show").split(), "serial 1 fencelock all *".split())
+        self.shell(re.search(r"kubectl .* get secret .*", notes)[0].replace("> ca.crt", "> of-notes"))
         self.add_team()
+        self.trust_ca()
+        self.assertEqual((self.dir / "of-notes").read_text(), (self.dir / "ca.crt").read_text())
+        self.assertEqual(self.exit_code(), 0)
+        pod = self.kubelet.nodes()[1]
+        self.assertCountEqual(os.listdir(pod.dir / "config"), ["ca.crt", "tls.crt", "tls.key"])
+
+        self.assertEqual(self.exit_code(CREDENTIAL_FILE=None), DENIED)
+        for command in ["sessions"], ["backup", "stolen"], ["team", "add", "stranger"]:
+            self.assertEqual(self.attempt(*command, CREDENTIAL_FILE=None), DENIED, command)
+        self.assertNotEqual(self.attempt("sessions", "--timeout=2s", CREDENTIAL_FILE=None, CA=None, SERVER_NAME=None), 0)
+
+        tls = ssl.create_default_context(cafile=self.dir / "ca.crt")
+        tls.check_hostname = False
+        scraper = {"Authorization": f"Bearer {self.of_page('team add prometheus').strip()}"}
+        self.assertEqual([ask_http(f"{pod.ip}:3364", "/metrics", tls=tls, headers=headers).status
+                          for headers in (scraper, {})], [200, 401])
+        self.assertEqual(ask_http(f"{pod.ip}:3364", "/v1/AdminService/ListSessions", {}, tls=tls).status, 401)
+
+        def probe(*options):
+            return output(DAEMON, "--probe", f"--peer=1={pod.ip}:3363", "--peer-name=1=fencelock", *options,
+                          cwd=self.dir, env=environment()).split()[1]
+        tool("cert", "fencelock", "--host", "fencelock", cwd=self.dir)  # the right name, from another CA
+        of_node = f"--tls-cert={pod.dir}/config/tls.crt", f"--tls-key={pod.dir}/config/tls.key"
+        of_stranger = "--tls-cert=certs/fencelock.crt", "--tls-key=certs/fencelock.key"
+        self.assertEqual([probe("--tls-ca=ca.crt", *of_node), probe("--tls-ca=ca.crt", *of_stranger), probe()],
+                         ["serving", "unknown", "unknown"])
+        self.assertRegex(self.of_page("team add ops", "chart", "reference"), r"^\S+\n$")
+
+    def test_nothing_replaces_the_ca(self):
+        self.upgrade()
+        self.connect()
+        secret, token = self.secret(), self.hold()
+        self.change(self.upgrade)
+        self.refuse("turns off TLS", config=TRUSTED)
+        self.refuse("If the cluster has an access document", config={"tls_client_certs": "require"})
+        self.holder.communicate()
+        self.uninstall()
+        self.upgrade()
+        self.assertEqual(self.secret(), secret)
+        self.assertGreater(self.hold(), token)
+        self.kubectl("delete", "secret", "fencelock-tls")
+        self.assertIn("not the Secret with the chart's CA", self.upgrade(code=1))
+        self.assertIsNone(self.secret())
+
+    def test_argo_cd_keeps_the_ca(self):
+        self.assertEqual(self.sync(), "")
+        self.connect()
+        secret = self.secret()
+        self.hold()
+        self.assertEqual(self.change(lambda: self.sync(nodes=5), nodes=5), "")
+        self.assertEqual(self.secret(), secret)
+
+    def test_manifests_secure_it_without_helm(self):
+        manifests = self.helm("template", "fencelock", f"{ROOT}/{CHART}", "--set", "nodes=3,image=fencelock:new")
+        self.kubectl("apply", "-f", "-", input=manifests)
+        self.assertEqual((self.await_job("fencelock-check"), self.await_job("fencelock-apply")), (True, True))
+        self.connect()
         self.assertEqual((self.exit_code(), self.exit_code(CREDENTIAL_FILE=None)), (0, DENIED))
-        scraper = self.of_page("team add prometheus").strip()
-        address = f"{self.kubelet.nodes()[1].ip}:3364"
-        self.assertIn("fencelock_ready 1", subprocess.run(
-            ["curl", "--silent", "--insecure", "--oauth2-bearer", scraper, f"https://{address}/metrics"],
-            capture_output=True, text=True).stdout)
-        document = self.in_pod("access", "show")
-        self.assertIn("removes accessSecret or", self.upgrade(access="", code=1))
-        self.upgrade(nodes=5)
-        self.assertEqual(self.in_pod("access", "show"), document)
+
+    def test_a_renewal_costs_no_lock(self):
+        def serves(certificate):
+            return all(ssl.get_server_certificate((pod.ip, 3364)) == certificate for pod in self.kubelet.nodes().values())
+
+        def reloads():
+            return [len(re.findall("loaded a new certificate|the CAs for .* changed", pod.log.read_text()))
+                    for pod in self.kubelet.nodes().values()]
+        self.upgrade()
+        self.connect()
+        self.hold()
+        section = from_page("kubernetes", r"(?s)### Renew the chart's certificates(.*?)\n### ")
+        download, upload = re.findall(r"(?s)```sh\n(.*?)```", section)
+        old_ca = (self.dir / "ca.crt").read_text()
+        self.shell(download)
+        for step in re.findall(r"\d\. Run `(.*?)`", section):
+            before = reloads()
+            self.shell(f"{step}\n{upload}\ncp certs/ca.crt next; mv next ca.crt")
+            for pod in self.kubelet.nodes().values():
+                pod.update_volumes()
+            wait_for(lambda: serves((self.dir / "certs/fencelock.crt").read_text())
+                     and all(now > then for now, then in zip(reloads(), before)), "the nodes to load the files")
+        self.assertNotIn(old_ca, (self.dir / "ca.crt").read_text())
+        self.change(self.upgrade)
+        self.assertEqual(self.exit_code(), 0)
 
     def test_an_interrupted_init_is_repeated(self):
-        self.close()
+        self.use_tls()
         tool("cert", "locks.example", "--host", "fencelock,localhost,fencelock.default.svc.cluster.local", cwd=self.dir)
         self.create_tls_secret("renamed", "locks.example")  # its identity is not the release's name
         self.upgrade("--no-hooks", tls={"secret": "renamed"})
@@ -68,19 +177,9 @@ class Document(Teams):
         self.add_team()
         self.assertEqual(self.exit_code(), 0)
 
-    def test_an_existing_cluster_needs_the_import_first(self):
-        self.secure()
-        self.upgrade()
-        self.hold()
-        self.refuse("would lock out the clients.*access import", access="cluster", accessSecret="")
-        self.of_page("access import")
-        self.change(lambda: self.upgrade(access="cluster", accessSecret=""), restarts=(1, 2, 3))
-        self.assertNotIn("warning", self.in_pod("status", "--check").lower())
-
     def test_a_restore_needs_a_decision_on_the_secrets(self):
-        self.close()
         self.upgrade(backup={"schedule": "@yearly"})
-        self.add_team()
+        self.connect()
         self.back_up()
         self.in_pod("team", "remove", "payments")
         (self.dir / "later").write_text(self.in_pod("team", "add", "later", "--prefix=*"))
@@ -95,9 +194,67 @@ class Document(Teams):
         values = yaml.safe_load(from_page("chart", r"(?s)```yaml\n(jobs:.*?)```", "reference").replace("=1m", "=10s"))
         self.upgrade(jobs=values["jobs"], restore=restore | values["restore"])
         self.assertEqual(self.holder.wait(PATIENCE), 76)
-        self.assertEqual((self.exit_code(), self.exit_code(CREDENTIAL_FILE=self.dir / "payments")), (0, DENIED))
+        self.assertEqual((self.exit_code(), self.exit_code(CREDENTIAL_FILE=self.dir / "payments.secret")), (0, DENIED))
         self.assertEqual(self.record()["document"], self.record()["cluster"])
+
+    def test_the_restore_of_the_page_keeps_the_teams_without_their_secrets(self):
+        self.upgrade(backup={"schedule": "@yearly"})
+        self.connect()
+        self.back_up()
+        cluster = self.record()["cluster"]
+        self.lose_volumes(1, 2, 3)
+        options = from_page("kubernetes", r"--set-string restore.cluster=\w+(.*)").replace("=1m", "=10s")
+        self.upgrade("--set-string", f"restore.cluster={cluster}", *shlex.split(options))
+        self.assertEqual(self.exit_code(), DENIED)
+        (self.dir / "payments.secret").write_text(self.in_pod("team", "rotate", "payments"))
+        self.assertEqual(self.exit_code(), 0)
+
+
+class ExistingRelease(Defaults):
+    def install_last(self):
+        self.last = {"chart": f"{released.source(RELEASES[-1])}/{CHART}", "image": image_of(RELEASES[-1])}
+        self.upgrade(**self.last)
+        self.hold()
+        self.values["image"] = "fencelock:new"
+
+    def test_an_open_release_upgrades_and_rolls_back_as_trusted(self):
+        self.install_last()
+        self.refuse("turns on TLS by default.*set config.trusted_network")
+        self.assertIsNone(self.secret())
+        self.change(lambda: self.upgrade(config=TRUSTED), restarts=(1, 2, 3))
+        self.change(lambda: self.upgrade(**self.last, config={}), restarts=(1, 2, 3))
+        self.holder.communicate()
+        self.uninstall()
+        self.assertIn("If the cluster ran without TLS", self.upgrade(image="fencelock:new", code=1))
+        self.assertEqual((self.secret(), self.kubectl("get", "statefulset", "-o", "name")), (None, ""))
+
+    def test_a_secured_release_needs_no_step_and_can_import(self):
+        self.secure()
+        self.install_last()
+        self.change(self.upgrade, restarts=(1, 2, 3))
+        self.refuse("would lock out the clients.*access import", access="cluster", accessSecret="")
+        self.of_page("access import")
+        self.change(lambda: self.upgrade(access="cluster", accessSecret=""), restarts=(1, 2, 3))
+        self.assertNotIn("warning", self.in_pod("status", "--check").lower())
+        self.assertIsNone(self.secret())
+
+    def test_a_release_with_only_tls_is_secured_by_the_page(self):
+        self.create_secrets()
+        del self.client["CREDENTIAL_FILE"]
+        self.use_tls()
+        self.values["tls"] = {"secret": "tls"}
+        self.install_last()
+        self.refuse("would lock out the clients.*set config.trusted_network")
+        self.change(lambda: self.upgrade(config=TRUSTED), restarts=(1, 2, 3))
+        self.of_page("access import")
+        self.of_page("team add fencelock")
+        self.add_team()
+        self.holder.communicate()
+        document = re.sub(r"(?m)^(\*|anonymous) .*\n", "", self.in_pod("access", "show"))
+        self.in_pod("access", "apply", "-", input=re.sub(r"(?<=serial )\d+", lambda old: str(int(old[0]) + 1), document))
+        self.upgrade(access="cluster", config={})
+        self.assertEqual((self.exit_code(), self.exit_code(CREDENTIAL_FILE=None)), (0, DENIED))
 
 
 if __name__ == "__main__":
-    main()
+    procedures.main()

@@ -22,10 +22,11 @@ PACKAGING, TYPES = map(pathlib.Path, sys.argv[1:3])
 CHART = PACKAGING / "fencelock"
 VALUES = {
     "defaults": {},
+    "open": {"config": {"trusted_network": True}},
     "three nodes": {"nodes": 3, "image": "registry.example:5000/fencelock", "imagePullSecrets": [{"name": "registry"}],
                     "storage": {"size": "5Gi", "class": "fast"}},
-    "TLS from a Secret": {"tls": {"secret": "certificates"}},
-    "TLS by cert-manager": {"tls": {"issuer": {"name": "ca", "kind": "ClusterIssuer"}}},
+    "TLS from a Secret": {"tls": {"secret": "certificates"}, "config": {"trusted_network": True}},
+    "TLS by cert-manager": {"tls": {"issuer": {"name": "ca", "kind": "Issuer"}}},
     "ServiceMonitor": {"serviceMonitor": True},
     "access document": {"tls": {"secret": "certificates"}, "access": "cluster", "serviceMonitor": True},
     "restore": {"backup": {"claim": "mine"}, "restore": {"cluster": "0123456789abcdef", "options": ["--old-ttl=5m"]}},
@@ -66,6 +67,7 @@ KINDS = {
     "NetworkPolicy": "kubernetes-models/networking.k8s.io/v1",
     "PodDisruptionBudget": "kubernetes-models/policy/v1",
     "Certificate": "@kubernetes-models/cert-manager/cert-manager.io/v1",
+    "Issuer": "@kubernetes-models/cert-manager/cert-manager.io/v1",
     "PrometheusRule": "@kubernetes-models/prometheus-operator/monitoring.coreos.com/v1",
     "ServiceMonitor": "@kubernetes-models/prometheus-operator/monitoring.coreos.com/v1",
 }
@@ -198,12 +200,46 @@ class Chart(unittest.TestCase):
 
     def test_a_mesh_without_tls_is_refused(self):
         with self.assertRaises(subprocess.CalledProcessError) as refusal:
-            self.render({"networkPolicy": {"mesh": "linkerd"}}, stderr=subprocess.PIPE)
+            self.render(VALUES["open"] | {"networkPolicy": {"mesh": "linkerd"}}, stderr=subprocess.PIPE)
         self.assertIn("networkPolicy.mesh needs tls", refusal.exception.stderr)
+
+    def test_the_values_alone_decide_on_the_ca_and_the_document(self):
+        own, named, issued = "own CA", {"tls": {"secret": "mine"}}, VALUES["TLS by cert-manager"]
+        required = {"config": {"tls_client_certs": "require"}}
+        for values, *expected in (
+                ({}, own, "cluster"), (named, "mine", "cluster"), (issued, "fencelock-tls", "cluster"),
+                ({"accessSecret": "access"}, own, "/etc/fencelock/rules"), ({"config": {"rules": "/extra"}}, own, "/extra"),
+                (required, own, None), (required | {"access": "cluster"}, own, "cluster"),
+                ({"config": {"tls_client_certs": "ask"}}, own, "cluster"),
+                (VALUES["open"], None, None), (VALUES["open"] | named, "mine", None),
+                ({"config": {"trusted-network": "Yes"}}, None, None), ({"config": {"trusted_network": False}}, own, "cluster"),
+                ({"config": {"trusted_network": "no"}}, own, "cluster")):
+            pods = self.pods(values)
+            options = dict(option.split("=", 1) for option in pods["node"]["spec"]["containers"][0]["args"])
+            secret = pods["node"]["spec"]["volumes"][0]["projected"]["sources"][0]["secret"] if "--tls-cert" in options else {}
+            makes_ca = "--own-ca" in str(pods["check"])
+            self.assertEqual([own if makes_ca else secret.get("name"), options.get("--rules")], expected, values)
+            self.assertEqual([one["key"] for one in secret.get("items", [])], ["ca.crt", "tls.crt", "tls.key"] * makes_ca)
+
+    def test_the_check_runs_before_an_install_only_for_the_secure_defaults(self):
+        for name, is_early in ("defaults", True), ("access document", True), ("open", False), ("everything", False):
+            hooks = {one["kind"]: one["metadata"]["annotations"]["helm.sh/hook"] for one in self.rendered[name]
+                     if one["metadata"]["name"] in ("fencelock-check", "fencelock-jobs")}
+            self.assertEqual({kind: "pre-install" in hook for kind, hook in hooks.items()},
+                             dict.fromkeys(("ServiceAccount", "Role", "RoleBinding", "Job"), is_early), name)
+
+    def test_the_issuer_of_the_page_serves_only_its_namespace(self):
+        page = (PACKAGING / "../../docs/operations/kubernetes.md").read_text()
+        resources = list(documents(re.search(r"(?s)```yaml\n(apiVersion: cert-manager.*?)```", page)[1]))
+        self.assertEqual(type_errors(resources), "")
+        values = yaml.safe_load(re.search(r"`(tls: {issuer.*?)`", page)[1])
+        [certificate] = (one for one in self.resources(values) if one["kind"] == "Certificate")
+        self.assertEqual(certificate["spec"]["issuerRef"], {"name": resources[-1]["metadata"]["name"], "kind": "Issuer"})
+        self.assertEqual(resources[-1]["kind"], "Issuer")
 
     def test_an_access_document_needs_tls(self):
         with self.assertRaises(subprocess.CalledProcessError) as refusal:
-            self.render({"access": "cluster"}, stderr=subprocess.PIPE)
+            self.render(VALUES["open"] | {"access": "cluster"}, stderr=subprocess.PIPE)
         self.assertIn('"access: cluster" needs tls', refusal.exception.stderr)
 
     def test_an_access_document_replaces_the_files_of_the_secret(self):
@@ -357,14 +393,15 @@ class Chart(unittest.TestCase):
                  ("", "configmaps", ["fencelock-cluster"], "get patch"),
                  ("", "configmaps", ["*"], "create")]
         needed = {(group, kind, name, verb) for group, kind, names, verbs in needs for name in names for verb in verbs.split()}
-        for resources in self.rendered.values():
+        for name, resources in self.rendered.items():
+            for_ca = {("", "secrets", "*", "create")} if name != "open" and "tls" not in VALUES[name] else set()
             found = {(one["kind"], one["metadata"]["name"]): one for one in resources}
             objects = found["StatefulSet", "fencelock"]["metadata"]["annotations"]["fencelock/objects"]
             examined = {(*parts, "get") for parts in re.findall(r"(?:(\S+)/)?v1:(\w+)/(\S+)", objects)}
             binding = found["RoleBinding", "fencelock-jobs"]
             granted = {right for rule in found["Role", binding["roleRef"]["name"]]["rules"] for right in itertools.product(
                 rule["apiGroups"], rule["resources"], rule.get("resourceNames", ["*"]), rule["verbs"])}
-            self.assertEqual(granted, needed | examined)
+            self.assertEqual(granted, needed | examined | for_ca)
             for job in "fencelock-check", "fencelock-apply":
                 account = found["Job", job]["spec"]["template"]["spec"]["serviceAccountName"]
                 self.assertEqual(binding["subjects"], [{"kind": "ServiceAccount", "name": account}])
@@ -384,7 +421,7 @@ class Chart(unittest.TestCase):
                   "restore": {"cluster": "0123456789abcdef", "file": "a.flb", "options": ["--old-ttl=5m"]}}
         found = {(one["kind"], one["metadata"]["name"]): one for one in self.resources(values | VALUES["TLS by cert-manager"])}
         revision = found["StatefulSet", "fencelock"]["spec"]["template"]["metadata"]["annotations"]["fencelock/revision"]
-        for verb, option, *hooks in (("check", "--cert-manager", "pre-upgrade", "PreSync"),
+        for verb, option, *hooks in (("check", "--cert-manager", "pre-install,pre-upgrade", "PreSync"),
                                      ("apply", "--check-zones", "post-install,post-upgrade", "Sync")):
             job = found["Job", f"fencelock-{verb}"]
             container, = job["spec"]["template"]["spec"]["containers"]
@@ -495,7 +532,8 @@ class Chart(unittest.TestCase):
         self.assertNotIn("--http-host", text)
 
     def test_the_password_for_redis_comes_from_a_secret(self):
-        text = self.render({"redisSecret": {"name": "cache", "passwordKey": "word"}, "config": {"redis": "cache:6379"}})
+        text = self.render({"redisSecret": {"name": "cache", "passwordKey": "word"},
+                            "config": {"redis": "cache:6379", "trusted_network": True}})
         pod = next(one for one in documents(text) if one and one["kind"] == "StatefulSet")["spec"]["template"]["spec"]
         node = pod["containers"][0]
         self.assertIn({"name": "redis", "secret": {"secretName": "cache"}}, pod["volumes"])
@@ -507,12 +545,13 @@ class Chart(unittest.TestCase):
     def check_config(self, container):
         environment = {variable["name"]: variable.get("value", "1") for variable in container["env"]}
         environment["FENCELOCK_DIR"] = "/var/lib/fencelock"  # the image sets it
+        environment["FENCELOCK_DEFAULT_LISTEN"] = "*:3362"  # and this, so the node must be closed to strangers
         options = [option.replace("/etc/fencelock", str(self.directory)) for option in container["args"]]
         done = subprocess.run([DAEMON, "--check-config", "--node-id=1", *options], env=environment, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
         known = subprocess.run([DAEMON, "--help"], capture_output=True, text=True).stdout
         for name in environment:
-            if name.startswith("FENCELOCK_") and name[10:] not in OF_THE_TOOL:
+            if name.startswith("FENCELOCK_") and name[10:] not in (*OF_THE_TOOL, "DEFAULT_LISTEN"):
                 self.assertIn(f"--{name[10:].lower().replace('_', '-')} ", known)
 
     def test_unknown_values_are_refused(self):
@@ -565,9 +604,9 @@ class Chart(unittest.TestCase):
 
     def test_the_notes_say_what_is_open(self):
         notes = {name: self.render(values, "NOTES.txt") for name, values in VALUES.items()}
-        self.assertEqual([notes[name].count("WARNING") for name in ("defaults", "TLS from a Secret", "everything")], [2, 1, 0])
-        self.assertNotIn("WARNING", notes["access document"])
-        self.assertIn("fencelock team add", notes["access document"])
+        self.assertEqual([notes[name].count("WARNING") for name in ("open", "TLS from a Secret", "everything")], [2, 1, 0])
+        self.assertNotIn("WARNING", notes["defaults"])
+        self.assertIn("fencelock team add", notes["defaults"])
 
 
 if __name__ == "__main__":

@@ -67,10 +67,10 @@ class Failures(procedures.Release):
 
     def test_a_change_repairs_nodes_that_all_crash(self):
         self.upgrade()
-        self.upgrade("--no-hooks", config={"cluster_id": "00000000000000aa"})
+        self.upgrade("--no-hooks", config=procedures.TRUSTED | {"cluster_id": "00000000000000aa"})
         self.delete_pods(1, 2, 3)
         wait_for(lambda: sum(pod.restarts > 0 for pod in self.kubelet.pods.values()) == 3, "the crashes")
-        self.upgrade(config={})
+        self.upgrade(config=procedures.TRUSTED)
         self.hold()
 
     def test_a_cluster_that_is_still_forming_needs_no_restore(self):

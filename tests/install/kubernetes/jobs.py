@@ -106,6 +106,27 @@ class WithoutNodes(Release):
             self.assertIn(f"answers 500 for {path}: out of order", self.obstacle("check", "--check-zones"))
             self.assertEqual(self.changes(), [])
 
+    def test_the_ca_is_created_once_and_only_for_a_new_release(self):
+        def check(**more):
+            command = self.command("check", f"--own-ca={tempfile.mkdtemp(dir=self.dir)}")
+            return run(*command, "--tls-cert=/etc/fencelock-missing/tls.crt", env=self.env, **more).stderr
+        self.api.failures = {"POST secrets": 500}
+        self.assertIn("cannot create the Secret fl-tls", check(code=FAILED))
+        check()
+        secret = self.api.objects["secrets/fl-tls"]
+        self.assertEqual((secret["metadata"], set(secret["stringData"])),
+                         ({"name": "fl-tls"}, {"ca.crt", "ca.key", "tls.crt", "tls.key"}))
+        names = run("openssl", "x509", "-noout", "-ext", "subjectAltName", "-checkend", 3649 * 86400,
+                    input=secret["stringData"]["tls.crt"]).stdout
+        self.assertEqual(re.findall(r"DNS:([\w.]+)", names),
+                         ["fl", "fl.locks", "fl.locks.svc", "fl.locks.svc.cluster.local", "localhost"])
+        check()
+        self.assertEqual(self.changes(), [])
+        del self.api.objects["secrets/fl-tls"]
+        self.api.patch(RECORD, {"data": {"cluster": "0123456789abcdef"}})
+        self.assertIn("would not trust a new CA", check(code=FAILED))
+        self.assertEqual(self.changes(), [])
+
     def test_brief_errors_and_denials_are_outlasted(self):
         self.api.failures = {f"GET {RECORD}": 401, f"GET {SET}": 403, "GET pods/fl-1": 503}
         self.job("check")

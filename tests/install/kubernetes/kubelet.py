@@ -107,7 +107,8 @@ class Pod(threading.Thread):
             if files is None:
                 return None
             for name, content in files.items():
-                (directory / name).write_bytes(content)
+                (directory / "..next").write_bytes(content)
+                (directory / "..next").replace(directory / name)
         return directory
 
     def files_of(self, source):
@@ -115,7 +116,9 @@ class Pod(threading.Thread):
             secret = self.kubelet.call("GET", f"secrets/{source['secret']['name']}")
             if secret is None:
                 return {} if source["secret"].get("optional") else None
-            return {name: base64.b64decode(content) for name, content in secret["data"].items()}
+            paths = {one["key"]: one["path"] for one in source["secret"].get("items", [])}
+            return {paths.get(name, name): base64.b64decode(content) for name, content in secret["data"].items()
+                    if name in paths or not paths}
         if "serviceAccountToken" in source:
             token = self.kubelet.call("POST", f"serviceaccounts/{self.spec['serviceAccountName']}/token", {"spec": {}})
             return token and {"token": token["status"]["token"].encode()}
@@ -176,14 +179,16 @@ class Pod(threading.Thread):
         self.kubelet.count_nodes()
         return code if code >= 0 else 128 - code
 
-    def execute(self, *command, stderr=subprocess.STDOUT):
+    def update_volumes(self):
+        return {volume["name"]: self.provide(volume) for volume in self.spec["volumes"]}
+
+    def execute(self, *command, **more):
         """As `kubectl exec`, once the kubelet has updated the volumes. Returns its output."""
         container = self.spec["containers"][0] | {"command": command, "args": []}
-        volumes = {volume["name"]: self.provide(volume) for volume in self.spec["volumes"]}
         environment = self.environment(container) | {"FENCELOCK_ENDPOINTS": f"{self.ip}:3362",
                                                      "FENCELOCK_SERVER_NAME": "localhost"}
-        return subprocess.run(self.command(container, volumes), env=environment, stdout=subprocess.PIPE,
-                              stderr=stderr, text=True, check=True).stdout
+        return subprocess.run(self.command(container, self.update_volumes()), env=environment, stdout=subprocess.PIPE,
+                              text=True, check=True, **{"stderr": subprocess.STDOUT} | more).stdout
 
     def probe(self, probe):
         if probe is None:

@@ -24,6 +24,7 @@ from rig import BIN, PATIENCE, ROOT, TOOL, Daemon, Process, at_once, environment
 CHART = "packaging/kubernetes/fencelock"
 RELEASES = released.commits(since="4a3fb76")  # the first with a chart
 SECURED = {"tls": {"secret": "tls"}, "accessSecret": "access"}
+TRUSTED = {"trusted_network": True}
 CERTIFICATES = {"metadata": {"name": "certificates.cert-manager.io"}, "spec": {
     "group": "cert-manager.io", "scope": "Namespaced", "names": {"kind": "Certificate", "plural": "certificates"},
     "versions": [{"name": "v1", "served": True, "storage": True,
@@ -66,7 +67,8 @@ class Release(unittest.TestCase):
         namespace = self.id().partition(".test_")[2].replace("_", "-")
         self.kubelet = self.enterContext(self.kubelet_class(plane, namespace, images))
         self.dir, self.helm_program, self.holder = self.kubelet.dir, plane.bin / "helm", None
-        self.values = {"image": "fencelock:new", "nodes": 3, "storage": {"class": "elastic"}, "nodeTimeout": "1m"}
+        self.values = {"image": "fencelock:new", "nodes": 3, "storage": {"class": "elastic"}, "nodeTimeout": "1m",
+                       "config": TRUSTED}
         self.client = {"ENDPOINTS": f"{network.SERVICE_IP}:3362"}
         self.application = Application(self)
         self.addCleanup(lambda: self.assertEqual(self.kubelet.faults, []))
@@ -93,7 +95,7 @@ class Release(unittest.TestCase):
 
     def create_secrets(self):
         """As the page does."""
-        tool(*from_page("kubernetes", r"\nfencelock (cert .*)").split(), cwd=self.dir)
+        tool(*from_page("kubernetes", r"\nfencelock (cert fencelock .*)").split(), cwd=self.dir)
         for name in "payments", "ops":
             (self.dir / name).write_text(tool("credential", name, "--add", "credentials", cwd=self.dir).stdout)
         (self.dir / "rules").write_text("serial 1\nfencelock all *\nops all *\npayments acquire,read *\n")
@@ -111,7 +113,7 @@ class Release(unittest.TestCase):
     def secure(self):
         self.create_secrets()
         self.use_tls()
-        self.values |= SECURED
+        self.values |= SECURED | {"config": {}}
 
     def tool(self, *arguments):
         return tool(*arguments, "--timeout", "30s", env=environment(**self.client)).stdout
@@ -318,8 +320,10 @@ class Changes(Release):
         self.secure()
         self.upgrade(storage={"class": "rigid"})
         self.hold()
-        self.refuse("turns off TLS", tls={})
-        self.refuse("removes accessSecret", accessSecret="")
+        self.refuse("turns off TLS", tls={}, config=TRUSTED)
+        self.refuse("not the Secret with the chart's CA", tls={})
+        self.refuse("removes accessSecret", accessSecret="", config=TRUSTED)
+        self.refuse("would lock out the clients", accessSecret="")
         self.refuse("tls.secret needs the file .*ca.crt", tls={"secret": "mistyped"})
         self.refuse("accessSecret needs the file .*rules", accessSecret="tls")
         self.refuse("adminKey needs the file .*mistyped", adminKey="mistyped")
@@ -351,7 +355,7 @@ class Changes(Release):
         self.upgrade()
         self.hold()
         before = self.processes()
-        said = self.upgrade(config={"cluster_id": "00000000000000aa"}, nodeTimeout="10s", code=1)
+        said = self.upgrade(config=TRUSTED | {"cluster_id": "00000000000000aa"}, nodeTimeout="10s", code=1)
         [down] = map(int, set(re.findall(r"without progress: node (\d) is down \(it crashes", said)))
         self.assertEqual(self.processes() | {down: 0}, before | {down: 0})
         self.change(lambda: self.upgrade(image="fencelock:newer"), restarts=self.processes(), fewest=2)
@@ -424,13 +428,13 @@ class TheLastChart(Release):
         self.tool("release", self.dir / "lease")
 
     def test_manifests_without_helm(self):
-        def apply(chart, image):
-            manifests = self.helm("template", "fencelock", chart, "--set", f"nodes=3,image={image}")
+        def apply(chart, image, *more):
+            manifests = self.helm("template", "fencelock", chart, "--set", f"nodes=3,image={image}", *more)
             self.kubectl("delete", "job", "fencelock-check", "fencelock-apply", "--ignore-not-found")
             self.kubectl("apply", "-f", "-", input=manifests)
 
         def upgrade():
-            apply(f"{ROOT}/{CHART}", "fencelock:new")
+            apply(f"{ROOT}/{CHART}", "fencelock:new", *from_page("kubernetes-platforms", r"`(--set .*?)`").split())
             return self.await_job("fencelock-check"), self.await_job("fencelock-apply")
         apply(f"{released.source(RELEASES[-1])}/{CHART}", image_of(RELEASES[-1]))
         self.assertEqual((self.await_job("fencelock-check"), self.await_job("fencelock-apply")), (True, True))
@@ -490,6 +494,7 @@ class Disasters(Release):
             said = self.change(lambda: self.upgrade(restore={"cluster": cluster, "options": options}, code=1))
             self.assertRegex(said, f"(?s){reason}.*no node was stopped")
         options = from_page("kubernetes", r"--set-string restore.cluster=\w+(.*)")
+        options = options.replace(",--access=no-secrets", "")  # as the page says for a cluster without a document
         self.upgrade("--set-string", f"restore.cluster={cluster}", *shlex.split(options))
         self.assertEqual(self.holder.wait(PATIENCE), 76)
         self.assertGreater(self.hold(), token)
@@ -538,10 +543,11 @@ class Disasters(Release):
 
     def test_as_rendered_by_argo_cd(self):
         del self.values["nodeTimeout"]
-        self.assertEqual(self.sync(f"{released.source(RELEASES[-1])}/{CHART}", image=image_of(RELEASES[-1])), "")
+        last = f"{released.source(RELEASES[-1])}/{CHART}"
+        self.assertEqual(self.sync(last, image=image_of(RELEASES[-1]), config={}), "")
         token = self.hold()
-        self.assertEqual(self.change(lambda: self.sync(nodes=5, image="fencelock:new"), nodes=5, restarts=(1, 2, 3)),
-                         "")
+        self.assertIn("set config.trusted_network", self.change(lambda: self.sync(image="fencelock:new")))
+        self.assertEqual(self.change(lambda: self.sync(nodes=5, config=TRUSTED), nodes=5, restarts=(1, 2, 3)), "")
         self.assertEqual(self.change(lambda: self.sync(nodes=3, image="fencelock:newer"), restarts=(1, 2, 3)), "")
         self.assertEqual(self.change(lambda: self.sync(storage={"class": "elastic", "size": "5Gi"})), "")
         self.lose_volumes(1, 2, 3)

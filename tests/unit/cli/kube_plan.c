@@ -1,4 +1,4 @@
-/* The steps of the Helm chart's Jobs: KP1 to KP12 in cli/kubernetes/kube_plan.h. */
+/* The steps of the Helm chart's Jobs: KP1 to KP13 in cli/kubernetes/kube_plan.h. */
 #include "../test.h"
 
 #include <stdio.h>
@@ -599,6 +599,37 @@ TEST(cluster_rules_can_be_undone_only_without_a_document)
     expect(kube_plan_before(&s), KUBE_DONE, 0);
     s.document = KUBE_HAS_DOCUMENT;
     expect(kube_plan_before(&s), KUBE_REFUSE, 0);
+}
+
+TEST(only_a_new_release_gets_a_new_ca)
+{
+    struct kube_state s = {
+        .nodes = 3, .wants_tls = true, .wants_own_ca = true, .is_own_ca_missing = true};
+
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+    s.replicas = 3; /* the pods of an install that has failed */
+    s.pods[1].phase = KUBE_UNREADY;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+    s.pods[1].phase = KUBE_READY; /* the record is lost */
+    expect(kube_plan_before(&s), KUBE_REFUSE, 0);
+    s.pods[1].phase = KUBE_ABSENT; /* only the volumes are left */
+    s.replicas = 0;
+    strcpy(s.cluster_id, "00000000000000aa");
+    expect(kube_plan_before(&s), KUBE_REFUSE, 0);
+    s.is_own_ca_missing = false;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+}
+
+TEST(tls_is_turned_on_only_with_a_certificate_that_the_values_name)
+{
+    struct kube_state s = outdated(3);
+
+    s.wants_tls = s.wants_own_ca = true;
+    assert_non_null(strstr(kube_plan_before(&s).text, "config.trusted_network"));
+    expect(kube_plan_after(&s), KUBE_REFUSE, 0);
+    s.wants_own_ca = false;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+    expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(1) | KUBE_BIT(2) | KUBE_BIT(3));
 }
 
 TEST(no_restore_begins_without_the_right_to_add_nodes)

@@ -49,15 +49,6 @@ annotations:
   {{- end }}
 {{- end }}
 
-{{- define "fencelock.tlsSecret" -}}
-{{ .Values.tls.secret | default (empty .Values.tls.issuer | ternary "" (print (include "fencelock.name" .) "-tls")) }}
-{{- end }}
-
-{{- /* Not empty if the nodes take their rules from the cluster's access document. */}}
-{{- define "fencelock.hasDocument" -}}
-{{- if eq (.Values.access | default "") "cluster" }}yes{{ end }}
-{{- end }}
-
 {{- /* What all pods have in common. Ends within volumes. The Job "check" starts without its Secrets. */}}
 {{- define "fencelock.pod" -}}
 enableServiceLinks: false
@@ -78,6 +69,12 @@ volumes:
         {{- range compact (list (include "fencelock.tlsSecret" .) (and $needsAccessSecret .Values.accessSecret)) }}
         - secret:
             name: {{ quote . }}
+            {{- if and (include "fencelock.hasOwnCa" $) (eq . (include "fencelock.tlsSecret" $)) }}
+            items: # No pod needs the CA's key.
+              {{- range list "ca.crt" "tls.crt" "tls.key" }}
+              - {key: {{ . }}, path: {{ . }}}
+              {{- end }}
+            {{- end }}
             {{- if eq $.component "check" }}
             optional: true
             {{- end }}
@@ -144,7 +141,7 @@ volumeMounts:
 - {{ print "--redis-sentinel-password-file=/etc/fencelock-redis/" . | quote }}
 {{- end }}
 {{- end }}
-{{- if has (get (.Values.config | default dict) "bootstrap" | toString | trim | lower) (list "yes" "true" "on" "1") }}
+{{- if include "fencelock.flag" (list . "bootstrap") }}
 {{- fail "config.bootstrap would form a second cluster whenever the volumes are lost: remove it, because the chart forms the cluster itself" }}
 {{- end }}
 {{- range $option, $value := omit (.Values.config | default dict) "http_host" "http-host" }}

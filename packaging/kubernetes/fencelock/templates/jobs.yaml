@@ -3,11 +3,17 @@
 {{- $name := include "fencelock.name" . }}
 {{- $backup := .Values.backup | default dict }}
 {{- $restore := .Values.restore | default dict }}
+{{- $hasOwnCa := include "fencelock.hasOwnCa" . }}
+
+{{- /* Before an install, the check creates the CA, or protects the cluster on the volumes of an earlier one. */}}
+{{- define "fencelock.checkHooks" -}}
+{{ if or (include "fencelock.hasOwnCa" .) (include "fencelock.hasDocument" .) }}pre-install,{{ end }}pre-upgrade
+{{- end }}
 
 {{- define "fencelock.accountMetadata" -}}
 name: {{ include "fencelock.name" . }}-jobs
 {{ include "fencelock.earlyMetadata" . }}
-  helm.sh/hook: pre-upgrade,pre-rollback,post-install,post-upgrade,post-rollback
+  helm.sh/hook: {{ include "fencelock.checkHooks" . }},pre-rollback,post-install,post-upgrade,post-rollback
   helm.sh/hook-weight: "-1"
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
   argocd.argoproj.io/hook: PreSync
@@ -58,7 +64,7 @@ rules:
     resourceNames: [{{ $name }}-cluster]
     verbs: [get, patch]
   - apiGroups: [""] # Kubernetes cannot limit this verb to names.
-    resources: [configmaps, persistentvolumeclaims]
+    resources: [configmaps, persistentvolumeclaims{{ if $hasOwnCa }}, secrets{{ end }}]
     verbs: [create]
   {{- range include "fencelock.objects" . | splitList " " }}
   {{- $parts := splitList ":" . }}
@@ -95,7 +101,7 @@ metadata:
   {{- include "fencelock.metadata" (list $ (dict "helm.sh/hook" $rollbackHook)) | nindent 2 }}
   {{- else if $isCheck }}
   {{- include "fencelock.earlyMetadata" $ | nindent 2 }}
-    helm.sh/hook: pre-upgrade{{ $alsoRollback }}
+    helm.sh/hook: {{ include "fencelock.checkHooks" $ }}{{ $alsoRollback }}
     argocd.argoproj.io/hook: PreSync
   {{- else }}
   {{- include "fencelock.metadata" (list $ (dict "helm.sh/hook" (print "post-install,post-upgrade" $alsoRollback))) | nindent 2 }}
@@ -121,6 +127,10 @@ spec:
         - name: data
           emptyDir: {}
         {{- end }}
+        {{- if and $isCheck $hasOwnCa }}
+        - name: new-ca
+          emptyDir: {medium: Memory}
+        {{- end }}
       restartPolicy: Never
       containers:
         - name: {{ $job }}
@@ -136,6 +146,9 @@ spec:
             {{- end }}
             {{- if and $isCheck $.Values.tls.issuer }}
             - --cert-manager
+            {{- end }}
+            {{- if $hasOwnCa }}
+            - --own-ca=/var/lib/fencelock-ca
             {{- end }}
             - {{ print "--wait=" ($.Values.nodeTimeout | required "nodeTimeout has no value: set it, or use --reset-then-reuse-values instead of --reuse-values") | quote }}
             - {{ print "--volume-size=" $.Values.storage.size | quote }}
@@ -156,6 +169,9 @@ spec:
             {{- if $restores }}
             - {name: backups, mountPath: /backups, readOnly: true}
             - {name: data, mountPath: /var/lib/fencelock}
+            {{- end }}
+            {{- if and $isCheck $hasOwnCa }}
+            - {name: new-ca, mountPath: /var/lib/fencelock-ca}
             {{- end }}
           env:
             - name: POD_IP

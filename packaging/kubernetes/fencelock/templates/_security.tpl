@@ -1,0 +1,37 @@
+{{- /* How a release is secured. The values alone decide, because a template cannot tell a new release from an old one.
+       The Job "check" refuses these defaults for a cluster that was formed without them. */}}
+
+{{- /* The value of an option in "config", as lower-case text. Takes a list of the root and the option's name. */}}
+{{- define "fencelock.setting" -}}
+{{- range $option, $value := (first .).Values.config | default dict }}
+{{- if eq (replace "-" "_" $option) (last $) }}{{ toString $value | trim | lower }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{- /* Not empty if that option is a flag that is turned on. */}}
+{{- define "fencelock.flag" -}}
+{{- if has (include "fencelock.setting" .) (list "yes" "true" "on" "1") }}yes{{ end }}
+{{- end }}
+
+{{- /* Not empty if the nodes' certificate comes from the chart's own CA. */}}
+{{- define "fencelock.hasOwnCa" -}}
+{{- if not (or .Values.tls.secret .Values.tls.issuer (include "fencelock.flag" (list . "trusted_network"))) }}yes{{ end }}
+{{- end }}
+
+{{- /* Empty without TLS. */}}
+{{- define "fencelock.tlsSecret" -}}
+{{- if .Values.tls.secret }}{{ .Values.tls.secret }}
+{{- else if or .Values.tls.issuer (include "fencelock.hasOwnCa" .) }}{{ include "fencelock.name" . }}-tls
+{{- end }}
+{{- end }}
+
+{{- define "fencelock.requiresCertificates" -}}
+{{- if eq (include "fencelock.setting" (list . "tls_client_certs")) "require" }}yes{{ end }}
+{{- end }}
+
+{{- /* Not empty if the nodes take their rules from the cluster's access document. */}}
+{{- define "fencelock.hasDocument" -}}
+{{- $hasFiles := or .Values.accessSecret (include "fencelock.setting" (list . "rules")) }}
+{{- $needsNone := or (include "fencelock.flag" (list . "trusted_network")) (include "fencelock.requiresCertificates" .) }}
+{{- if or (eq (.Values.access | default "") "cluster") (not (or $hasFiles $needsNone)) }}yes{{ end }}
+{{- end }}
