@@ -12,7 +12,7 @@ from rig import ROOT, wait_for
 # An administrator, an application or a test runs the blocks under these headings.
 NO_MIGRATIONS = {"Load the fence", "Claim and check in SQL", "Check your database", "MariaDB and MySQL", "SQLite",
                  "Fixtures on guarded tables", "Tests that commit", "Tests that roll back", "If your store has no kit",
-                 "Roles", "Load the kit in Spring Boot"}
+                 "Roles", "Load the kit in Spring Boot", "Files"}
 BATCH = texts.examples("Batches", "sql", texts.POSTGRESQL)[0]
 MORE_TABLES = """CREATE TABLE invoice (id text, state text, paid bool, account_id int);
     INSERT INTO invoice VALUES ('INV-55102', 'paid', true, 7);
