@@ -44,3 +44,21 @@ int fl_exposure_check(const struct fl_options *o, char *why)
         port = "peer-listen";
     return port == NULL ? FL_OK : refuse_port(o, port, "TLS", "`fencelock setup`", why);
 }
+
+int fl_exposure_check_reload(const struct fl_options *running, const struct fl_options *next,
+                             char *why)
+{
+    struct fl_options in_force = *running;
+
+    if (fl_exposure_check(next, why) < 0)
+        return FL_E_INVALID;
+    in_force.trusted_network = next->trusted_network;
+    in_force.rules = next->rules;
+    in_force.has_cluster_rules = next->has_cluster_rules;
+    if (fl_exposure_check(&in_force, why) == FL_OK)
+        return FL_OK;
+    snprintf(why, FL_OPTIONS_WHY_BYTES,
+             "the ports are still open to strangers, because addresses and TLS change only at a "
+             "start: restart this process");
+    return FL_E_INVALID;
+}

@@ -9,5 +9,9 @@
 /* Checks the ports that a process with these options would open. FL_E_INVALID: `why` (512 bytes)
  * names the port, what it lacks, and both remedies. */
 int fl_exposure_check(const struct fl_options *options, char *why);
+/* The same for a process that started with `running`, and reloads. Its ports must be protected both
+ * now and after its next start. */
+int fl_exposure_check_reload(const struct fl_options *running, const struct fl_options *next,
+                             char *why);
 
 #endif

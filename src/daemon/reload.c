@@ -95,7 +95,8 @@ static void load(struct fl_reload *reload)
         look->texts = read_texts(reload->sources);
     }
     fl_settings_unref(look->attempt);
-    look->attempt = fl_settings_reload(reads_options ? reload->sources : NULL, reload->now);
+    look->attempt =
+        fl_settings_reload(reads_options ? reload->sources : NULL, reload->running, reload->now);
     if (stamp_of_all(reload) != look->seen)
         return; /* a file has changed meanwhile, or is newly named: wait again */
     failed_parts = fl_settings_failed_parts(look->attempt);

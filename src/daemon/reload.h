@@ -13,7 +13,8 @@
 
 struct fl_reload {
     const struct fl_option_sources *sources;
-    struct fl_settings *now; /* a reference */
+    const struct fl_options *running; /* from the start */
+    struct fl_settings *now;          /* a reference */
     /* Called on the loop; `settings` is borrowed. Also called when no option changed, because the
      * content of files may have changed. */
     void (*apply)(void *ctx, struct fl_settings *settings);
@@ -40,7 +41,7 @@ struct fl_reload {
 
 /* Makes a SIGHUP wait for fl_reload_start(). Call it before any thread is started. */
 void fl_reload_defer(void);
-/* Set the first four fields first. Keeps `unapplied` up to date. */
+/* Set the first five fields first. Keeps `unapplied` up to date. */
 void fl_reload_start(struct fl_reload *reload, struct fl_loop *loop,
                      struct fl_unapplied *unapplied);
 /* The loop must run on until the handle is closed. */

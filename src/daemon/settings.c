@@ -228,7 +228,7 @@ static void wait_for_first_rules(struct fl_settings *settings, struct fl_setting
 }
 
 struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
-                                       struct fl_settings *now)
+                                       const struct fl_options *running, struct fl_settings *now)
 {
     struct fl_settings *settings = settings_new();
     const struct fl_options *o = &settings->options;
@@ -236,7 +236,8 @@ struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
 
     if (sources == NULL)
         borrow_options(settings, now, "");
-    else if (fl_options_read(&settings->options, sources, why) < 0 || fl_exposure_check(o, why) < 0)
+    else if (fl_options_read(&settings->options, sources, why) < 0 ||
+             fl_exposure_check_reload(running, o, why) < 0)
         borrow_options(settings, now, why);
     settings->access_stamp = fl_settings_stamp_access(o);
     if (load_tls(settings, why) < 0)

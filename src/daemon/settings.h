@@ -44,9 +44,9 @@ struct fl_settings {
 int fl_settings_load(const struct fl_option_sources *sources, struct fl_settings **ret_settings,
                      char *why);
 /* Returns new settings, in which each part that fails is the one of `now`. So are the options if
- * `sources` is NULL. Any thread; may block. */
+ * `sources` is NULL. `running` has the options from the start. Any thread; may block. */
 struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
-                                       struct fl_settings *now);
+                                       const struct fl_options *running, struct fl_settings *now);
 /* A bit for each part that has an error. */
 unsigned fl_settings_failed_parts(const struct fl_settings *settings);
 /* After a failure: logs the doubtful input, which may be the cause. */

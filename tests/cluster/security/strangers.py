@@ -4,11 +4,12 @@ Each has its own network namespace. The control is a node on a trusted network, 
 import json
 import pathlib
 import re
+import signal
 import sys
 import tempfile
 import unittest
 
-from rig import DAEMON, ROOT, TOOL, Daemon, can_part_networks, environment, run, tool, wait_for
+from rig import DAEMON, ROOT, TOOL, Daemon, can_part_networks, environment, replace_file, run, tool, wait_for
 from rig.netbox import Netbox
 
 NODE, STRANGER, ADDRESS = 1, 2, "10.99.0.1"
@@ -45,11 +46,14 @@ class Case(unittest.TestCase):
     def on(self, host, *command, **variables):
         return run(*self.box.enter(host), *command, cwd=self.dir, env=environment(**variables), code=None)
 
-    def spawn(self, config, **variables):
+    def configure(self, config):
         for there, here in (("10.0.0.", "10.99.0."), ("/etc/fencelock", "cluster/node-1"),
                             ("/var/lib/fencelock", "data")):
             config = config.replace(there, here)
-        (self.dir / "conf").write_text(config + "disk_reserve = 4MiB\n")
+        replace_file(f"{self.dir}/conf", config + "disk_reserve = 4MiB")
+
+    def spawn(self, config, **variables):
+        self.configure(config)
         own = {name: value.replace("/var/lib/fencelock", "data") for name, value in self.variables.items()}
         return self.enterContext(Daemon(*self.arguments, "--config=conf", through=self.box.enter(NODE), cwd=self.dir,
                                         env=own | environment(**variables)))
@@ -108,6 +112,15 @@ class Package(Case):
 
     def test_the_file_of_setup_admits_only_the_owner(self):
         self.assert_closed((self.dir / "cluster/node-1/fencelockd.conf").read_text())
+
+    def test_a_reload_does_not_pass_for_the_restart_that_tls_needs(self):
+        node = self.spawn(PACKAGED + "trusted_network = yes\n").await_ready()
+        self.form()
+        wait_for(lambda: self.on(NODE, TOOL, "status", "--check", ENDPOINTS=ADDRESS).returncode == 0, "the start")
+        self.configure(PACKAGED + TLS + RULES)
+        node.send_signal(signal.SIGHUP)
+        node.await_log("keeping the old options: the ports are still open to strangers")
+        wait_for(lambda: self.on(NODE, TOOL, "status", "--check", ENDPOINTS=ADDRESS).returncode == 1, "the warning")
 
     def test_control_a_trusted_network_admits_the_stranger(self):
         self.assert_trusted_network_opens(PACKAGED.replace("127.0.0.1:3364", "*:3364"), EVERYTHING)
