@@ -29,9 +29,12 @@ class PublishedFiles(unittest.TestCase):
         (self.dir / "make-report").write_text(MAKE_REPORT)
         (self.dir / "make-report").chmod(0o755)
 
-    def publish(self, script, text):
+    def new_token(self):
+        return self.bed.tool("run", "report", "--", "printenv", "FENCELOCK_TOKEN").stdout.strip()
+
+    def publish(self, script, text, token=None):
         """The script of a holder that has lost its lock by the time it continues, and has not been stopped."""
-        token = self.bed.tool("run", "report", "--", "printenv", "FENCELOCK_TOKEN").stdout.strip()
+        token = token or self.new_token()
         env = os.environ | {"PATH": f"{self.dir}:{bin_dir()}:{os.environ['PATH']}", "PGHOST": self.database.dir,
                             "PGUSER": "fencelock", "PGDATABASE": "postgres", "REPORT": text, "FENCELOCK_TOKEN": token}
         return self.enterContext(Process("sh", "-c", script.replace("/srv/reports", str(self.dir)), env=env,
@@ -56,9 +59,11 @@ class PublishedFiles(unittest.TestCase):
         self.assertEqual(self.current_report(), "new\n")
 
     def test_only_a_complete_file_replaces_the_current_one(self):
-        for text, code, current in ("first", 0, "first"), ("broken", 1, "first"), ("second", 0, "second"):
-            self.assertEqual(self.finish(self.publish(RECIPE, text))[0], code)
-            self.assertEqual(self.current_report(), f"{current}\n")
+        for is_one_hold in False, True:
+            token = self.new_token() if is_one_hold else None
+            for text, code, current in ("first", 0, "first"), ("broken", 1, "first"), ("second", 0, "second"):
+                self.assertEqual(self.finish(self.publish(RECIPE, text, token))[0], code)
+                self.assertEqual(self.current_report(), f"{current}\n")
 
     def test_control_a_late_mv_replaces_it(self):
         self.assertEqual(self.overtake(RENAMING), (0, ""))
