@@ -31,7 +31,7 @@ static void put_steps_of_new_cluster(struct fl_buf *to, const struct setup *setu
     fl_buf_printf(to,
                   "\nForm the cluster, with the administrator ops:\n"
                   "  ssh root@%s fencelock init --config " SETUP_NODE_DIR
-                  "/fencelockd.conf --admin ops > ",
+                  "/fencelockd.conf --admin ops >> ",
                   setup->nodes[0].host);
     cli_put_quoted(to, CLI_PATH(setup->dir, "ops.secret"));
     fl_buf_printf(to, "\n\nAdd a team, and write the folder for its application:\n");

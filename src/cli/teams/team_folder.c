@@ -88,10 +88,13 @@ static bool read_ca(const char *path, struct fl_buf *ret_ca)
 static bool gather(struct contents *contents, const struct cli_common *common, const char *deployed)
 {
     const char *server_name = variable_or("FENCELOCK_SERVER_NAME", NULL), *ca;
+    const char *cluster_id = variable_or("FENCELOCK_CLUSTER_ID", NULL);
     bool needs_tls = variable_or("FENCELOCK_CERT", NULL) != NULL;
 
     if (!add_endpoints(contents, common, &needs_tls))
         return false;
+    if (cluster_id != NULL)
+        add_setting(contents, "cluster_id", cluster_id);
     ca = variable_or("FENCELOCK_CA", needs_tls ? "system" : NULL);
     if (ca != NULL && strcmp(ca, "system") != 0 && !read_ca(ca, &contents->ca))
         return false;

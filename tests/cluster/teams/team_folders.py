@@ -47,6 +47,12 @@ class Folders(unittest.TestCase):
         self.assert_works("there", "moved/1")
         self.assertIn("FENCELOCK_SERVER_NAME=node-1\n", (self.dir / "there/fencelock.env").read_text())
 
+    def test_the_application_expects_the_same_cluster_as_the_operator(self):
+        cluster_id = self.bed.json("status")["cluster_id"]
+        self.team("add", "tied", "--folder=app", FENCELOCK_CLUSTER_ID=cluster_id)
+        self.assert_works("app", "tied/1")
+        self.assertIn(f"FENCELOCK_CLUSTER_ID={cluster_id}\n", (self.dir / "app/fencelock.env").read_text())
+
     def test_the_system_s_cas_are_named_and_not_copied(self):
         self.team("add", "public", "--folder=app", FENCELOCK_CA="system", SSL_CERT_FILE=self.certs.ca)
         self.assertIn("FENCELOCK_CA=system\n", (self.dir / "app/fencelock.env").read_text())
