@@ -10,7 +10,7 @@
 #include "cli/kubernetes/kube_api.h"
 
 /* Creates the Secret, unless it exists. The files are first written to `directory`, which must be
- * empty. Returns an exit code. */
+ * empty or missing. Returns an exit code. */
 int kube_ca_create(struct kube_api *api, const char *release, const char *directory);
 
 #endif

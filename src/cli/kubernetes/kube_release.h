@@ -26,7 +26,7 @@ struct kube_release {
     /* cert-manager issues the certificate, so its Secret may not exist until the change is
      * applied. */
     bool is_certificate_issued;
-    /* An empty directory if the chart's own CA issues the certificate, and otherwise NULL. */
+    /* Where to create the chart's own CA, or NULL if the release does not use that CA. */
     const char *own_ca_directory;
     bool checks_zones; /* Whether a new cluster must be spread evenly over the zones. */
     /* The IP address of the temporary node of a restore, or NULL if that node is not running. */

@@ -88,7 +88,8 @@ class NewRelease(Defaults):
         self.assertEqual(self.exit_code(CREDENTIAL_FILE=None), DENIED)
         for command in ["sessions"], ["backup", "stolen"], ["team", "add", "stranger"]:
             self.assertEqual(self.attempt(*command, CREDENTIAL_FILE=None), DENIED, command)
-        self.assertNotEqual(self.attempt("sessions", "--timeout=2s", CREDENTIAL_FILE=None, CA=None, SERVER_NAME=None), 0)
+        without_tls = dict.fromkeys(("CREDENTIAL_FILE", "CA", "SERVER_NAME"))
+        self.assertNotEqual(self.attempt("sessions", "--timeout=2s", **without_tls), 0)
 
         tls = ssl.create_default_context(cafile=self.dir / "ca.crt")
         tls.check_hostname = False
@@ -140,7 +141,8 @@ class NewRelease(Defaults):
 
     def test_a_renewal_costs_no_lock(self):
         def serves(certificate):
-            return all(ssl.get_server_certificate((pod.ip, 3364)) == certificate for pod in self.kubelet.nodes().values())
+            return all(ssl.get_server_certificate((pod.ip, 3364)) == certificate
+                       for pod in self.kubelet.nodes().values())
 
         def reloads():
             return [len(re.findall("loaded a new certificate|the CAs for .* changed", pod.log.read_text()))
@@ -251,7 +253,8 @@ class ExistingRelease(Defaults):
         self.add_team()
         self.holder.communicate()
         document = re.sub(r"(?m)^(\*|anonymous) .*\n", "", self.in_pod("access", "show"))
-        self.in_pod("access", "apply", "-", input=re.sub(r"(?<=serial )\d+", lambda old: str(int(old[0]) + 1), document))
+        document = re.sub(r"(?<=serial )\d+", lambda serial: str(int(serial[0]) + 1), document)
+        self.in_pod("access", "apply", "-", input=document)
         self.upgrade(access="cluster", config={})
         self.assertEqual((self.exit_code(), self.exit_code(CREDENTIAL_FILE=None)), (0, DENIED))
 

@@ -148,7 +148,7 @@ spec:
             - --cert-manager
             {{- end }}
             {{- if $hasOwnCa }}
-            - --own-ca=/var/lib/fencelock-ca
+            - --own-ca=/var/lib/fencelock-ca/certs
             {{- end }}
             - {{ print "--wait=" ($.Values.nodeTimeout | required "nodeTimeout has no value: set it, or use --reset-then-reuse-values instead of --reuse-values") | quote }}
             - {{ print "--volume-size=" $.Values.storage.size | quote }}
