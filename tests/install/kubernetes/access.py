@@ -8,6 +8,7 @@ import subprocess
 import yaml
 
 import procedures
+from control_plane import from_conda
 from procedures import CHART, RELEASES, TRUSTED, Release, from_page, image_of
 from releases import released
 from rig import BIN, DAEMON, PATIENCE, ROOT, ask_http, environment, output, run, tool, wait_for
@@ -123,6 +124,12 @@ class NewRelease(Defaults):
         self.kubectl("delete", "secret", "fencelock-tls")
         self.assertIn("not the Secret with the chart's CA", self.upgrade(code=1))
         self.assertIsNone(self.secret())
+
+    def test_helm_3_secures_it_too(self):
+        self.helm_program = from_conda("kubernetes-helm=3") / "helm"
+        self.upgrade()
+        self.connect()
+        self.assertEqual((self.exit_code(), self.exit_code(CREDENTIAL_FILE=None)), (0, DENIED))
 
     def test_argo_cd_keeps_the_ca(self):
         self.assertEqual(self.sync(), "")
