@@ -146,6 +146,7 @@ class PackageUpgrade(Case):
         return said
 
     def test_an_open_node_keeps_running_until_the_printed_remedy_is_applied(self):
+        self.drop_in("SuccessExitStatus=64")
         said = self.upgrade(code=1)
         self.assertRegex(said, "(?s)open to the network without TLS.*fencelock setup.*dpkg --configure -a")
         self.drop_in(re.search(r"Environment=\S+", said)[0])
@@ -156,6 +157,7 @@ class PackageUpgrade(Case):
         self.node.write("/root/trusted.conf", "trusted_network = yes\n", 0o600)
         start = f"/usr/bin/fencelockd --config {CONFIG}"
         for lines in (["EnvironmentFile=/etc/default/fencelockd"],
+                      ["EnvironmentFile=/etc/default/%N", "RestartForceExitStatus=1"],
                       ["ExecStart=", f"ExecStart={start} \\", "  --trusted-network"],
                       ["ExecStart=", f"ExecStart=/bin/sh -c 'exec {start} --trusted-network'"],
                       ["LoadCredential=more:/root/trusted.conf", "ExecStart=", f"ExecStart={start} --config %d/more"],
