@@ -183,14 +183,22 @@ static bool check_path(struct cli_common *common, const char *path)
     return common->exit_code == -1;
 }
 
-/* A new CA would be trusted by none of the nodes and clients that the operator has in mind. */
+/* A new CA, or another cluster's, would be trusted by none of the nodes that the operator has in
+ * mind. */
 static bool check_ca(const struct setup_command *o, bool is_named)
 {
-    if (certificate_has_ca(o->setup.ca_dir) || !(is_named || o->adds_nodes))
-        return true;
-    cli_usage_error(o->common, "%s has no CA: set --ca to the directory with ca.crt and ca.key",
-                    FL_PATH_SHOWN(o->setup.ca_dir));
-    return false;
+    const struct setup *setup = &o->setup;
+
+    if (!certificate_has_ca(setup->ca_dir) && (is_named || o->adds_nodes))
+        cli_usage_error(o->common, "%s has no CA: set --ca to the directory with ca.crt and ca.key",
+                        FL_PATH_SHOWN(setup->ca_dir));
+    else if (o->adds_nodes && !is_named && !setup_has_ca_of_old_nodes(setup))
+        cli_usage_error(
+            o->common,
+            "the nodes in %s have another ca.crt than certs: set --ca to the directory of their "
+            "CA. If you have only renewed it or revoked a certificate, that is --ca certs",
+            FL_PATH_SHOWN(setup->dir));
+    return o->common->exit_code == -1;
 }
 
 /* Returns the exit code. */

@@ -37,6 +37,9 @@ bool setup_read_old_nodes(struct setup *setup);
 /* Writes nothing if one of the files exists. Creates the CA if there is none. */
 bool setup_write(const struct setup *setup);
 
+/* Whether the newest node's folder has the same ca.crt as `ca_dir`. */
+bool setup_has_ca_of_old_nodes(const struct setup *setup);
+
 void setup_print_steps(const struct setup *setup, bool has_new_ca);
 void setup_print_json(const struct setup *setup);
 

@@ -136,15 +136,30 @@ bool setup_read_old_nodes(struct setup *setup)
     return is_read && is_valid && setup->n_old != 0;
 }
 
+bool setup_has_ca_of_old_nodes(const struct setup *setup)
+{
+    struct fl_buf ours = FL_BUF_INIT, theirs = FL_BUF_INIT;
+    char folder[PATH_MAX];
+    bool is_same;
+
+    setup_node_folder(setup, highest_folder_id(setup->dir), folder);
+    is_same = cli_read_pem_file(CLI_PATH(setup->ca_dir, "ca.crt"), &ours) &&
+              cli_read_pem_file(CLI_PATH(folder, "ca.crt"), &theirs) &&
+              fl_str_equal(fl_buf_str(&ours), fl_buf_str(&theirs));
+    fl_buf_deinit(&ours);
+    fl_buf_deinit(&theirs);
+    return is_same;
+}
+
 /* ---- Writing ---- */
 
 static bool check_all_unused(const struct setup *setup)
 {
     static const char for_folder[] =
         "To add a node to that cluster, use --add. For another cluster, use --cluster NAME";
-    static const char for_cert[] = "If it belongs to another cluster with this CA, use --cluster "
-                                   "NAME. Otherwise give the node "
-                                   "an unused ID, as in 7=HOST";
+    static const char for_cert[] =
+        "If it belongs to another cluster with this CA, use --cluster NAME. If no node has ever "
+        "used it, delete it and its key. Otherwise give the node an unused ID, as in 7=HOST";
     char folder[PATH_MAX];
 
     for (size_t i = setup->n_old; i < setup->n_nodes; i++) {

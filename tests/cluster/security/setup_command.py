@@ -136,6 +136,12 @@ class AddedNode(Case):
         shutil.rmtree(self.dir / "eu/node-4")
         self.assert_refused(["--add", "e", "--cluster=eu"], "an unused ID", 70)
 
+    def test_another_ca_in_the_default_place_signs_nothing(self):
+        (self.dir / "certs").rename(self.dir / "org")
+        self.setup("other.example")
+        self.assert_refused(["--add", "d", "--cluster=eu"], "another ca.crt than certs: set --ca")
+        self.setup("--add", "d", "--cluster=eu", "--ca=org")
+
     def test_the_wrong_cluster_or_a_lost_ca_is_refused(self):
         self.assert_refused(["--add", "d"], "cluster has no folder of a node", 70)
         self.assert_refused(["--add", "d", "--dir=eu", "--cluster=us"], 'belong to the cluster "eu"')
