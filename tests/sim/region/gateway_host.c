@@ -62,7 +62,8 @@ static void give_up(void *ctx)
     link_is_lost(link);
 }
 
-/* As daemon/process.c: a gateway keeps to the cluster of its node, or to the one it has chosen. */
+/* As daemon/process_links.c: a gateway keeps to the cluster of its node, or to the one it has
+ * chosen. */
 static bool is_foreign(struct gateway_host *host, unsigned target)
 {
     uint64_t theirs = *host->targets[target].instance;
