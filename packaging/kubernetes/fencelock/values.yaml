@@ -71,8 +71,8 @@ extraVolumeMounts: []
 
 jobs: {} # the pods that carry out a change
 
-# The nodes' certificate. If neither is set, the chart creates a CA in the Secret RELEASE-tls, or
-# with config.trusted_network uses no TLS.
+# The nodes' certificate. If neither is set, the chart creates a CA in the Secret RELEASE-node-ca,
+# or with config.trusted_network uses no TLS.
 tls:
   secret: "" # with ca.crt, tls.crt and tls.key
   issuer: {} # of cert-manager: {name: NAME, kind: Issuer}

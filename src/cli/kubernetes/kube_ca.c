@@ -49,16 +49,21 @@ static bool add_pair(json_t *data, const char *key, const char *directory, const
 
 static int store(struct kube_api *api, const char *release, json_t *data)
 {
-    json_t *secret =
-        json_pack("{s:{s:s+}, s:O}", "metadata", "name", release, "-tls", "stringData", data);
+    char name[256];
+    json_t *secret;
 
-    if (kube_succeeded(kube_call(api, "POST", secret, KUBE_CORE, "secrets")))
-        printf("created a CA and the nodes' certificate in the Secret %s-tls\n", release);
-    else if (api->status == KUBE_CONFLICT)
-        printf("the Secret %s-tls exists already, and was not changed\n", release);
-    else
-        return cli_error("cannot create the Secret %s-tls: %s", release, api->why);
-    return 0;
+    snprintf(name, sizeof name, "%s" KUBE_CA_SUFFIX, release);
+    secret = json_pack("{s:{s:s}, s:O}", "metadata", "name", name, "stringData", data);
+    if (kube_succeeded(kube_call(api, "POST", secret, KUBE_CORE, "secrets"))) {
+        printf("created a CA and the nodes' certificate in the Secret %s\n", name);
+        return 0;
+    }
+    if (api->status == KUBE_CONFLICT)
+        return cli_error("refused: the Secret %s exists, but this Job did not find ca.crt, tls.crt "
+                         "and tls.key in it. The chart needs that name for its CA: complete or "
+                         "remove the Secret, and repeat the command",
+                         name);
+    return cli_error("cannot create the Secret %s: %s", name, api->why);
 }
 
 int kube_ca_create(struct kube_api *api, const char *release, const char *directory)

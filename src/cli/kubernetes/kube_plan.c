@@ -103,6 +103,11 @@ static bool switches_tls(const struct kube_state *s, const struct kube_pod *pod)
     return can_restart(pod) && pod->has_tls != s->wants_tls;
 }
 
+static bool serves_with_other_secret(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return pod->phase == KUBE_READY && pod->has_tls && pod->has_own_ca != s->wants_own_ca;
+}
+
 static bool would_lose_security(const struct kube_state *s, const struct kube_pod *pod)
 {
     /* The operator must be able to undo a `rules = cluster` that has locked everybody out. */
@@ -316,7 +321,7 @@ static bool gets_new_ca(const struct kube_state *s)
 {
     bool exists = s->cluster_id[0] != '\0' || those(s, is_ready) != 0;
 
-    return exists && s->wants_own_ca && (s->is_own_ca_missing || those(s, switches_tls) != 0);
+    return exists && s->wants_own_ca && (s->is_certificate_missing || those(s, switches_tls) != 0);
 }
 
 static struct kube_step refuse_new_ca(const struct kube_state *s)
@@ -327,12 +332,35 @@ static struct kube_step refuse_new_ca(const struct kube_state *s)
                        "its clients would lose their locks. If only trusted pods can reach it, set "
                        "config.trusted_network to true. Otherwise follow \"Secure an existing "
                        "cluster\" on the Kubernetes page of the manual" UNCHANGED);
-    return step_of(
-        KUBE_REFUSE, 0,
-        "this release has a cluster, but not the Secret with the chart's CA, and its "
-        "clients would not trust a new CA. Did you forget to pass your Helm values? If "
-        "the cluster ran without TLS, set config.trusted_network to true. If the Secret "
-        "is lost, see \"Use your own CA\" on the Kubernetes page of the manual" UNCHANGED);
+    return step_of(KUBE_REFUSE, 0,
+                   "this release has a cluster, but not the Secret with the chart's CA, and its "
+                   "clients would not trust a new CA. Did you forget to pass your Helm values? If "
+                   "the cluster ran without TLS, set config.trusted_network to true. If the Secret "
+                   "is lost, see \"Switch from the chart's CA\" on the Kubernetes page of the "
+                   "manual" UNCHANGED);
+}
+
+/* Returns whether the change leaves the chart's CA or returns to it, although the running nodes
+ * have not accepted the new certificate (KP13). One that is not issued yet cannot be tested. */
+static bool switches_to_untrusted_ca(const struct kube_state *s)
+{
+    return those(s, serves_with_other_secret) != 0 &&
+           (s->is_certificate_missing || s->members == KUBE_NO_LEADER);
+}
+
+static struct kube_step refuse_untrusted_ca(const struct kube_state *s)
+{
+    if (s->wants_own_ca)
+        return step_of(KUBE_REFUSE, 0,
+                       "this change switches to the chart's CA, with which a node would find no "
+                       "leader: %s. Did you forget to pass your Helm values? Keep tls.secret or "
+                       "tls.issuer" UNCHANGED,
+                       s->members_why);
+    return step_of(KUBE_REFUSE, 0,
+                   "the nodes use the chart's CA, and may not accept the new certificate: %s. "
+                   "Follow \"Switch from the chart's CA\" on the Kubernetes page of the "
+                   "manual" UNCHANGED,
+                   s->is_certificate_missing ? "tls.issuer has not issued it yet" : s->members_why);
 }
 
 /* Returns whether the change would lock out the clients of an existing cluster (KP12). If all pods
@@ -451,6 +479,8 @@ struct kube_step kube_plan_before(const struct kube_state *s)
         return refuse_less_security(s);
     if (lacks_document(s))
         return refuse_without_document(s);
+    if (switches_to_untrusted_ca(s))
+        return refuse_untrusted_ca(s);
     /* The remaining checks protect the majority, which a restore gives up anyway. */
     if (s->is_restoring)
         return done;

@@ -24,7 +24,8 @@
  *      reconnect. Their handshakes may still be queued at this voter.
  * KP12 The chart creates an access document only for a cluster that it has formed for one. Any
  *      other cluster gets `rules = cluster` only once it has a document.
- * KP13 Only a new release gets the chart's own CA, and nothing replaces that CA. */
+ * KP13 Only a new release gets the chart's own CA, and nothing replaces that CA. Serving nodes
+ *      switch between its Secret and another only if they accept the new Secret's certificate. */
 #ifndef FL_CLI_KUBERNETES_KUBE_PLAN_H
 #define FL_CLI_KUBERNETES_KUBE_PLAN_H
 
@@ -65,6 +66,7 @@ struct kube_pod {
     enum { KUBE_SILENT, KUBE_EMPTY, KUBE_HAS_DATA } directory;
     enum kube_role role;
     bool has_tls, has_rules;
+    bool has_own_ca;     /* The pod mounts the Secret that the chart creates. */
     bool needs_document; /* The node runs with `rules = cluster`. */
     bool has_leader;     /* The node reports on its peer port that it has a leader. */
     bool has_document;   /* The node reports there that it has an access document. */
@@ -86,7 +88,9 @@ struct kube_state {
     unsigned nodes;
     bool wants_tls, wants_rules, wants_document;
     /* The values name no certificate, so the nodes use the Secret that the chart creates. */
-    bool wants_own_ca, is_own_ca_missing;
+    bool wants_own_ca;
+    /* A TLS file is missing from the Secret that the change asks for. */
+    bool is_certificate_missing;
     /* A file that the nodes need but their Secrets lack, or NULL if none is missing.
      * `missing_value` is the chart's value that requires the file. */
     const char *missing_file, *missing_value;

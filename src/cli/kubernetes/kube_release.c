@@ -6,6 +6,7 @@
 
 #include "base/endpoint.h"
 #include "cli/daemon.h"
+#include "cli/kubernetes/kube_ca.h"
 #include "cli/kubernetes/kube_zones.h"
 #include "cli/show/report.h"
 
@@ -64,7 +65,7 @@ static void find_missing_file(struct kube_release *r)
         bool is_redis = fl_str_has_prefix(fl_str_from(*option), FL_STR("--redis-"));
         const char *missing = missing_file_of(*option);
 
-        s->is_own_ca_missing |= is_tls && s->wants_own_ca && missing != NULL;
+        s->is_certificate_missing |= is_tls && missing != NULL;
         s->missing_file = is_tls && (r->is_certificate_issued || s->wants_own_ca) ? NULL : missing;
         s->missing_value = is_tls ? "tls.secret" : is_redis ? "redisSecret" : "accessSecret";
         if (s->missing_file != NULL)
@@ -137,6 +138,15 @@ static bool has_option(const json_t *pod, struct fl_str prefix)
         if (fl_str_has_prefix(fl_str_from(json_string_value(json_array_get(options, i))), prefix))
             return true;
     return false;
+}
+
+static bool mounts_own_ca(const json_t *pod, const char *release)
+{
+    const json_t *volume = kube_find(kube_get(pod, "spec/volumes"), "name", "config");
+    char name[256];
+
+    SET_TEXT(name, "%s" KUBE_CA_SUFFIX, release);
+    return kube_find(kube_get(volume, "projected/sources"), "secret/name", name) != NULL;
 }
 
 static bool is_true(const json_t *pod, const char *condition)
@@ -236,6 +246,7 @@ static bool read_pod(struct kube_release *r, unsigned node)
         .phase = phase_of(pod),
         .has_tls = has_option(pod, TLS_OPTION),
         .has_rules = has_option(pod, RULES_OPTION),
+        .has_own_ca = mounts_own_ca(pod, r->name),
         .needs_document = has_option(pod, DOCUMENT_OPTION),
         .has_order = strcmp(kube_text(r->record, key), r->order) == 0,
     };

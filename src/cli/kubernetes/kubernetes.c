@@ -534,7 +534,7 @@ static int run_check(struct job *job)
         code = delete_stateful_set(job);
     /* This comes last. With kustomize, the cluster forms as soon as the Secret exists, and this Job
      * would then see an existing release. */
-    if (code == 0 && r->state.is_own_ca_missing)
+    if (code == 0 && r->state.wants_own_ca && r->state.is_certificate_missing)
         code = kube_ca_create(&r->api, r->name, r->own_ca_directory);
     return code;
 }

@@ -9,7 +9,7 @@ import yaml
 
 import procedures
 from control_plane import from_conda
-from procedures import CHART, RELEASES, TRUSTED, Release, from_page, image_of
+from procedures import CERTIFICATES, CHART, RELEASES, TRUSTED, Release, from_page, image_of
 from releases import released
 from rig import BIN, DAEMON, PATIENCE, ROOT, ask_http, environment, output, run, tool, wait_for
 
@@ -52,7 +52,7 @@ class Defaults(Release):
         self.client["CREDENTIAL_FILE"] = self.dir / "payments.secret"
 
     def trust_ca(self):
-        self.shell(from_page("kubernetes", r"(?s)```sh\n(kubectl get secret fencelock-tls .*?)```"))
+        self.shell(from_page("kubernetes", r"(?s)```sh\n(kubectl get secret fencelock-node-ca .*?)```"))
         self.client |= {"CA": self.dir / "ca.crt", "SERVER_NAME": f"fencelock.{self.kubelet.namespace}"}
 
     def attempt(self, *arguments, **changes):
@@ -66,7 +66,7 @@ class Defaults(Release):
         return self.kubelet.call("GET", "configmaps/fencelock-cluster")["data"]
 
     def secret(self):
-        secret = self.kubelet.call("GET", "secrets/fencelock-tls")
+        secret = self.kubelet.call("GET", "secrets/fencelock-node-ca")
         return secret and (secret["metadata"]["uid"], secret["data"])
 
     def uninstall(self):
@@ -76,6 +76,7 @@ class Defaults(Release):
 
 class NewRelease(Defaults):
     def test_a_stranger_is_refused_at_each_port(self):
+        self.kubectl("create", "secret", "generic", "fencelock-tls")  # of a parent chart's Ingress
         notes = self.upgrade()
         self.assertEqual(self.in_pod("access", "show").split(), "serial 1 fencelock all *".split())
         self.shell(re.search(r"kubectl .* get secret .*", notes)[0].replace("> ca.crt", "> of-notes"))
@@ -121,9 +122,29 @@ class NewRelease(Defaults):
         self.upgrade()
         self.assertEqual(self.secret(), secret)
         self.assertGreater(self.hold(), token)
-        self.kubectl("delete", "secret", "fencelock-tls")
+        self.kubectl("delete", "secret", "fencelock-node-ca")
         self.assertIn("not the Secret with the chart's CA", self.upgrade(code=1))
         self.assertIsNone(self.secret())
+
+    def test_the_nodes_leave_the_ca_only_for_a_certificate_that_they_trust(self):
+        procedures.plane.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", CERTIFICATES)
+        self.upgrade()
+        self.connect()
+        self.hold()
+        secret, issued = self.secret(), {"issuer": {"name": "fencelock-ca"}}
+        self.refuse("not issued it yet.*Switch from the chart's CA", tls=issued)
+        tool("cert", "fencelock", "--host", "fencelock", cwd=self.dir)
+        self.create_tls_secret("untrusted", "fencelock")
+        self.refuse("may not accept the new certificate.*Switch from the chart's CA", tls={"secret": "untrusted"})
+
+        (self.dir / "certs").rename(self.dir / "untrusted")
+        self.shell(from_page("kubernetes", r"(?s)```sh\n(mkdir -m 700 certs.*?)```"))
+        self.shell(from_page("kubernetes", r"(?s)### Switch from the chart's CA.*?```sh\n(.*?)```"))
+        self.shell(from_page("kubernetes", r"`(kubectl create secret tls .*?)`"))
+        self.change(lambda: self.upgrade(tls=issued), restarts=(1, 2, 3))
+        self.assertEqual(self.secret(), secret)
+        self.kubectl("delete", "secret", "fencelock-node-ca")  # now as a release that began with cert-manager
+        self.refuse("Did you forget to pass your Helm values", tls={})
 
     def test_helm_3_secures_it_too(self):
         self.helm_program = from_conda("kubernetes-helm=3") / "helm"

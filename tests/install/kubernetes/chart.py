@@ -221,6 +221,18 @@ class Chart(unittest.TestCase):
             self.assertEqual([own if makes_ca else secret.get("name"), options.get("--rules")], expected, values)
             self.assertEqual([one["key"] for one in secret.get("items", [])], ["ca.crt", "tls.crt", "tls.key"] * makes_ca)
 
+    def test_the_secret_of_the_charts_ca_is_neither_mounted_whole_nor_given_to_cert_manager(self):
+        named = {"secret": "fencelock-node-ca"}
+        for values in {}, {"tls": named}:
+            for pod in self.pods(values).values():
+                for volume in (one for one in pod["spec"].get("volumes", []) if one["name"] == "config"):
+                    secret = volume["projected"]["sources"][0]["secret"]
+                    self.assertEqual((secret["name"], [one["key"] for one in secret["items"]]),
+                                     (named["secret"], ["ca.crt", "tls.crt", "tls.key"]))
+        with self.assertRaises(subprocess.CalledProcessError) as refusal:
+            self.render({"tls": named | {"issuer": {"name": "ca"}}}, stderr=subprocess.PIPE)
+        self.assertIn("cert-manager would overwrite the chart's CA", refusal.exception.stderr)
+
     def test_the_check_runs_before_an_install_only_for_the_secure_defaults(self):
         for name, is_early in ("defaults", True), ("access document", True), ("open", False), ("everything", False):
             hooks = {one["kind"]: one["metadata"]["annotations"]["helm.sh/hook"] for one in self.rendered[name]

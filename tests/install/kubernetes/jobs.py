@@ -110,22 +110,36 @@ class WithoutNodes(Release):
         def check(**more):
             command = self.command("check", f"--own-ca={tempfile.mkdtemp(dir=self.dir)}")
             return run(*command, "--tls-cert=/etc/fencelock-missing/tls.crt", env=self.env, **more).stderr
+        self.api.objects["secrets/fl-tls"] = {}  # of a parent chart's Ingress
         self.api.failures = {"POST secrets": 500}
-        self.assertIn("cannot create the Secret fl-tls", check(code=FAILED))
+        self.assertIn("cannot create the Secret fl-node-ca", check(code=FAILED))
         check()
-        secret = self.api.objects["secrets/fl-tls"]
+        secret = self.api.objects["secrets/fl-node-ca"]
         self.assertEqual((secret["metadata"], set(secret["stringData"])),
-                         ({"name": "fl-tls"}, {"ca.crt", "ca.key", "tls.crt", "tls.key"}))
+                         ({"name": "fl-node-ca"}, {"ca.crt", "ca.key", "tls.crt", "tls.key"}))
         names = run("openssl", "x509", "-noout", "-ext", "subjectAltName", "-checkend", 3649 * 86400,
                     input=secret["stringData"]["tls.crt"]).stdout
         self.assertEqual(re.findall(r"DNS:([\w.]+)", names),
                          ["fl", "fl.locks", "fl.locks.svc", "fl.locks.svc.cluster.local", "localhost"])
-        check()
+        self.assertIn("the Secret fl-node-ca exists, but this Job did not find ca.crt", check(code=FAILED))
         self.assertEqual(self.changes(), [])
-        del self.api.objects["secrets/fl-tls"]
+        del self.api.objects["secrets/fl-node-ca"]
         self.api.patch(RECORD, {"data": {"cluster": "0123456789abcdef"}})
         self.assertIn("would not trust a new CA", check(code=FAILED))
         self.assertEqual(self.changes(), [])
+
+    def test_an_issuer_cannot_replace_the_ca_that_the_nodes_mount(self):
+        certificate = "--tls-cert=/etc/fencelock-missing/tls.crt"
+        self.template["spec"]["containers"][1]["args"].append(certificate)
+        self.create_pod(1)
+        for secret, code in ("mine", 0), ("fl-node-ca", FAILED):
+            self.api.patch("pods/fl-1", {"status": {"conditions": conditions(Ready=True)}, "spec": {
+                "volumes": [{"name": "config", "projected": {"sources": [{"secret": {"name": secret}}]}}]}})
+            for node in 2, 3:
+                self.api.objects[f"pods/fl-{node}"] = self.api.objects["pods/fl-1"]
+            done = run(*self.command("check", "--cert-manager"), certificate, env=self.env, code=code)
+            self.assertEqual(self.changes(), [])
+        self.assertIn("tls.issuer has not issued it yet", done.stderr)
 
     def test_brief_errors_and_denials_are_outlasted(self):
         self.api.failures = {f"GET {RECORD}": 401, f"GET {SET}": 403, "GET pods/fl-1": 503}

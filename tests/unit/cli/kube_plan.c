@@ -604,7 +604,7 @@ TEST(cluster_rules_can_be_undone_only_without_a_document)
 TEST(only_a_new_release_gets_a_new_ca)
 {
     struct kube_state s = {
-        .nodes = 3, .wants_tls = true, .wants_own_ca = true, .is_own_ca_missing = true};
+        .nodes = 3, .wants_tls = true, .wants_own_ca = true, .is_certificate_missing = true};
 
     expect(kube_plan_before(&s), KUBE_DONE, 0);
     s.replicas = 3; /* the pods of an install that has failed */
@@ -616,7 +616,39 @@ TEST(only_a_new_release_gets_a_new_ca)
     s.replicas = 0;
     strcpy(s.cluster_id, "00000000000000aa");
     expect(kube_plan_before(&s), KUBE_REFUSE, 0);
-    s.is_own_ca_missing = false;
+    s.is_certificate_missing = false;
+    expect(kube_plan_before(&s), KUBE_DONE, 0);
+}
+
+TEST(nodes_switch_from_or_to_the_charts_ca_only_with_a_certificate_that_they_accept)
+{
+    for (int wants_own_ca = 0; wants_own_ca <= 1; wants_own_ca++) {
+        struct kube_state s = outdated(3);
+        const char *remedy = wants_own_ca ? "pass your Helm values" : "Switch from the chart's CA";
+
+        s.wants_tls = true;
+        s.wants_own_ca = wants_own_ca;
+        for (unsigned i = 1; i <= 3; i++) {
+            s.pods[i].has_tls = true;
+            s.pods[i].has_own_ca = !wants_own_ca;
+        }
+        expect(kube_plan_before(&s), KUBE_DONE, 0);
+        s.members = KUBE_NO_LEADER;
+        assert_non_null(strstr(kube_plan_before(&s).text, remedy));
+        s.members = KUBE_MEMBERS_HIDDEN;
+        s.is_certificate_missing = true;
+        assert_non_null(strstr(kube_plan_before(&s).text, remedy));
+    }
+}
+
+TEST(nodes_without_the_charts_ca_may_switch_to_a_certificate_that_is_not_issued_yet)
+{
+    struct kube_state s = outdated(3);
+
+    s.wants_tls = s.is_certificate_missing = true;
+    s.members = KUBE_MEMBERS_HIDDEN;
+    for (unsigned i = 1; i <= 3; i++)
+        s.pods[i].has_tls = true;
     expect(kube_plan_before(&s), KUBE_DONE, 0);
 }
 

@@ -69,7 +69,7 @@ volumes:
         {{- range compact (list (include "fencelock.tlsSecret" .) (and $needsAccessSecret .Values.accessSecret)) }}
         - secret:
             name: {{ quote . }}
-            {{- if and (include "fencelock.hasOwnCa" $) (eq . (include "fencelock.tlsSecret" $)) }}
+            {{- if eq . (include "fencelock.ownCaSecret" $) }}
             items: # No pod needs the CA's key.
               {{- range list "ca.crt" "tls.crt" "tls.key" }}
               - {key: {{ . }}, path: {{ . }}}

@@ -18,10 +18,16 @@
 {{- if not (or .Values.tls.secret .Values.tls.issuer (include "fencelock.flag" (list . "trusted_network"))) }}yes{{ end }}
 {{- end }}
 
+{{- /* The Job "check" creates a Secret of this name: see kube_ca.h. */}}
+{{- define "fencelock.ownCaSecret" -}}
+{{ include "fencelock.name" . }}-node-ca
+{{- end }}
+
 {{- /* Empty without TLS. */}}
 {{- define "fencelock.tlsSecret" -}}
 {{- if .Values.tls.secret }}{{ .Values.tls.secret }}
-{{- else if or .Values.tls.issuer (include "fencelock.hasOwnCa" .) }}{{ include "fencelock.name" . }}-tls
+{{- else if .Values.tls.issuer }}{{ include "fencelock.name" . }}-tls
+{{- else if include "fencelock.hasOwnCa" . }}{{ include "fencelock.ownCaSecret" . }}
 {{- end }}
 {{- end }}
 

@@ -1,4 +1,7 @@
 {{- with .Values.tls.issuer }}
+{{- if eq (include "fencelock.tlsSecret" $) (include "fencelock.ownCaSecret" $) }}
+{{- fail (printf "cert-manager would overwrite the chart's CA in the Secret %s: remove tls.secret, or choose another name" $.Values.tls.secret) }}
+{{- end }}
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
