@@ -377,9 +377,25 @@ static struct kube_step refuse_without_document(const struct kube_state *s)
     return step_of(KUBE_REFUSE, 0,
                    "\"access: cluster\", which is the default, would lock out the clients of "
                    "cluster %s, in which no access document was found. Keep your accessSecret, or "
-                   "else set config.trusted_network to true, until the nodes run this release with "
-                   "TLS and you have run \"fencelock access import\"" UNCHANGED,
+                   "else set config.trusted_network to true, until you have followed \"Secure an "
+                   "existing cluster\" on the Kubernetes page of the manual" UNCHANGED,
                    s->cluster_id);
+}
+
+/* Returns whether the change would make an open cluster look secured (KP12). */
+static bool adopts_open_document(const struct kube_state *s)
+{
+    return s->wants_document && s->is_open_to_all && !s->is_restoring &&
+           those(s, runs_without_document) != 0;
+}
+
+static struct kube_step refuse_open_document(void)
+{
+    return step_of(KUBE_REFUSE, 0,
+                   "\"access: cluster\" would not keep strangers out, because the access document "
+                   "lets anonymous clients do everything. Keep your earlier values until you have "
+                   "added your teams and removed the rules for * and anonymous, as in \"Secure an "
+                   "existing cluster\" on the Kubernetes page of the manual" UNCHANGED);
 }
 
 static struct kube_step refuse_without_rights(const struct kube_state *s)
@@ -479,6 +495,8 @@ struct kube_step kube_plan_before(const struct kube_state *s)
         return refuse_less_security(s);
     if (lacks_document(s))
         return refuse_without_document(s);
+    if (adopts_open_document(s))
+        return refuse_open_document();
     if (switches_to_untrusted_ca(s))
         return refuse_untrusted_ca(s);
     /* The remaining checks protect the majority, which a restore gives up anyway. */
@@ -730,6 +748,8 @@ struct kube_step kube_plan_after(const struct kube_state *s)
         return refuse_new_ca(s);
     if (lacks_document(s))
         return refuse_without_document(s);
+    if (adopts_open_document(s))
+        return refuse_open_document();
     if (those(s, switches_tls) != 0)
         return step_of(KUBE_RESTART, those(s, switches_tls),
                        "nodes with and without TLS cannot work together, so all nodes restart at "
