@@ -78,7 +78,7 @@ tls:
   issuer: {} # of cert-manager: {name: NAME, kind: Issuer}
 
 # "cluster": the cluster stores its teams, and the nodes' certificate is the first administrator.
-# That is the default, except with accessSecret, or with trusted_network, rules or
+# That is the default, except with accessSecret, or with trusted_network, a rules file or
 # "tls_client_certs: require" in config.
 access: ""
 # For a cluster without an access document: a Secret with the files "rules" and "credentials".

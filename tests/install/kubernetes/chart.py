@@ -266,6 +266,13 @@ class Chart(unittest.TestCase):
             [monitor] = (one for one in self.resources(values) if one["kind"] == "ServiceMonitor")
             self.assertEqual(monitor["spec"]["endpoints"][0]["authorization"]["credentials"]["name"], of_prometheus)
 
+    def test_cluster_rules_in_config_mean_the_same_as_the_default(self):
+        values = VALUES["ServiceMonitor"]
+        spelled_out = values | {"config": {"rules": "cluster"}}
+        self.assertEqual(without_revision(self.resources(spelled_out)),
+                         without_revision(self.resources(values)))
+        self.assertEqual(self.render(spelled_out, "NOTES.txt"), self.render(values, "NOTES.txt"))
+
     def test_bootstrap_is_refused(self):
         for value in True, "yes":
             with self.assertRaises(subprocess.CalledProcessError) as refusal:

@@ -145,7 +145,9 @@ volumeMounts:
 {{- fail "config.bootstrap would form a second cluster whenever the volumes are lost: remove it, because the chart forms the cluster itself" }}
 {{- end }}
 {{- range $option, $value := omit (.Values.config | default dict) "http_host" "http-host" }}
+{{- if ne (print $option "=" $value) "rules=cluster" }}
 - {{ printf "--%s=%s" (replace "_" "-" $option) (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -37,7 +37,8 @@
 
 {{- /* Not empty if the nodes take their rules from the cluster's access document. */}}
 {{- define "fencelock.hasDocument" -}}
-{{- $hasFiles := or .Values.accessSecret (include "fencelock.setting" (list . "rules")) }}
+{{- $rules := include "fencelock.setting" (list . "rules") }}
+{{- $hasFiles := or .Values.accessSecret $rules }}
 {{- $needsNone := or (include "fencelock.flag" (list . "trusted_network")) (include "fencelock.requiresCertificates" .) }}
-{{- if or (eq (.Values.access | default "") "cluster") (not (or $hasFiles $needsNone)) }}yes{{ end }}
+{{- if or (has "cluster" (list .Values.access $rules)) (not (or $hasFiles $needsNone)) }}yes{{ end }}
 {{- end }}
