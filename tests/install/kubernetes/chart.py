@@ -573,6 +573,18 @@ class Chart(unittest.TestCase):
             if name.startswith("FENCELOCK_") and name[10:] not in (*OF_THE_TOOL, "DEFAULT_LISTEN"):
                 self.assertIn(f"--{name[10:].lower().replace('_', '-')} ", known)
 
+    def test_the_page_checks_rules_files_in_the_image_too(self):
+        page = (PACKAGING / "../../docs/reference/chart.md").read_text().replace("\\\n", "")
+        options = re.search(r"\nfencelockd (--check-config .*)", page)[1].split()
+        of_image = dict(re.findall(r"(FENCELOCK_\w+)=(\S+)", (PACKAGING / "../../Dockerfile").read_text()))
+        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        tool("credential", "ops", "--add", "credentials", cwd=directory)
+        for rights, is_valid in ("all", True), ("mistyped", False):
+            (directory / "rules").write_text(f"serial 1\nops {rights} *\n")
+            for environment in {}, of_image:
+                done = subprocess.run([DAEMON, *options], env=environment, cwd=directory, capture_output=True, text=True)
+                self.assertEqual(done.returncode == 0, is_valid, done.stderr)
+
     def test_unknown_values_are_refused(self):
         """A misspelled `accessSecret` would leave the cluster open."""
         check = jsonschema.Draft7Validator(json.loads((CHART / "values.schema.json").read_text())).is_valid
