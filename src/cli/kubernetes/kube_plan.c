@@ -330,8 +330,8 @@ static struct kube_step refuse_new_ca(const struct kube_state *s)
         return step_of(KUBE_REFUSE, 0,
                        "the chart turns on TLS by default, but this release runs without it, so "
                        "its clients would lose their locks. If only trusted pods can reach it, set "
-                       "config.trusted_network to true. Otherwise follow \"Secure an existing "
-                       "cluster\" on the Kubernetes page of the manual" UNCHANGED);
+                       "config.trusted_network to true. Otherwise follow \"Secure the cluster\" on "
+                       "the Kubernetes page of the manual" UNCHANGED);
     return step_of(KUBE_REFUSE, 0,
                    "this release has a cluster, but not the Secret with the chart's CA, and its "
                    "clients would not trust a new CA. Did you forget to pass your Helm values? If "
@@ -377,8 +377,8 @@ static struct kube_step refuse_without_document(const struct kube_state *s)
     return step_of(KUBE_REFUSE, 0,
                    "\"access: cluster\", which is the default, would lock out the clients of "
                    "cluster %s, in which no access document was found. Keep your accessSecret, or "
-                   "else set config.trusted_network to true, until you have followed \"Secure an "
-                   "existing cluster\" on the Kubernetes page of the manual" UNCHANGED,
+                   "else set config.trusted_network to true, until you have followed \"Secure the "
+                   "cluster\" on the Kubernetes page of the manual" UNCHANGED,
                    s->cluster_id);
 }
 
@@ -394,8 +394,8 @@ static struct kube_step refuse_open_document(void)
     return step_of(KUBE_REFUSE, 0,
                    "\"access: cluster\" would not keep strangers out, because the access document "
                    "lets anonymous clients do everything. Keep your earlier values until you have "
-                   "added your teams and removed the rules for * and anonymous, as in \"Secure an "
-                   "existing cluster\" on the Kubernetes page of the manual" UNCHANGED);
+                   "added your teams and removed the rules for * and anonymous, as in \"Secure the "
+                   "cluster\" on the Kubernetes page of the manual" UNCHANGED);
 }
 
 static struct kube_step refuse_without_rights(const struct kube_state *s)

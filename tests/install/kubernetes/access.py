@@ -262,7 +262,7 @@ class ExistingRelease(Defaults):
         self.secure()
         self.install_last()
         self.change(self.upgrade, restarts=(1, 2, 3))
-        self.refuse("would lock out the clients.*Secure an existing cluster", access="cluster", accessSecret="")
+        self.refuse("would lock out the clients.*Secure the cluster", access="cluster", accessSecret="")
         self.of_page("access import")
         self.change(lambda: self.upgrade(access="cluster", accessSecret=""), restarts=(1, 2, 3))
         self.assertNotIn("warning", self.in_pod("status", "--check").lower())

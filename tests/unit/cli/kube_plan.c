@@ -556,7 +556,7 @@ TEST(an_existing_cluster_gets_cluster_rules_only_after_the_import)
     struct kube_state s = outdated(3);
 
     s.wants_rules = s.wants_document = true;
-    assert_non_null(strstr(kube_plan_before(&s).text, "Secure an existing cluster"));
+    assert_non_null(strstr(kube_plan_before(&s).text, "Secure the cluster"));
     expect(kube_plan_after(&s), KUBE_REFUSE, 0);
     s.is_restoring = true;
     expect(kube_plan_before(&s), KUBE_DONE, 0);
