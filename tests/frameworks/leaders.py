@@ -16,6 +16,7 @@ from rig import Bed, Certs, Redis, Server, run, wait_for
 
 # Each schedule() prints its token, fails if the file "bug" exists, and lasts for as long as the file "slow" exists.
 # The call that finds the file "stubborn" waits for the stop signal, and then continues as if nothing had happened.
+GUIDE = "docs/guide/leaders.md"
 PYTHON = """
 import os, time
 def schedule(token, stop):
@@ -134,7 +135,7 @@ class Replicas:
         return self.directory / name
 
     def launch(self, changes):
-        (code,) = texts.examples(*self.section, "docs/guide/leaders.md")
+        (code,) = texts.examples(*self.section)
         self.arguments = self.command(replaced(code, changes))
         self.program = self.start_replica()
 
@@ -330,7 +331,7 @@ class Service(Cases):
 
 
 class Python(StandAlone, unittest.TestCase):
-    section, without_shutdown, exit_code = ("Python", "python"), {"SIGTERM": "SIGUSR2"}, 0
+    section, without_shutdown, exit_code = ("Python", "python", GUIDE), {"SIGTERM": "SIGUSR2"}, 0
     without_check = {"lock.is_valid() and not stop.is_set()": "True", "stop.wait(1)": "time.sleep(1)"}
     long_pause = {"stop.wait(1)": "stop.wait(600)"}
     without_pause = {"finally:": "except ():\n            pass\n        else:"}
@@ -347,7 +348,7 @@ class Python(StandAlone, unittest.TestCase):
 
 
 class FastAPI(Service, unittest.TestCase):
-    section, exit_code = ("FastAPI", "python"), -15  # uvicorn raises the signal again
+    section, exit_code = ("A leader", "python", "examples/python/fastapi.md"), -15  # uvicorn raises the signal again
     without_shutdown = {"async with fencelock.aio.Client() as client": "if client := fencelock.aio.Client()",
                         "await leader": "pass"}
     without_check, without_flag = {"lock.is_valid() and ": ""}, {"shutdown.set()": "pass"}
@@ -383,7 +384,7 @@ class RedisPy(Replicas, unittest.TestCase):
 
 
 class Node(StandAlone, unittest.TestCase):
-    section, without_shutdown, exit_code = ("Node.js", "js"), {"SIGTERM": "SIGUSR2"}, 0
+    section, without_shutdown, exit_code = ("Node.js", "js", GUIDE), {"SIGTERM": "SIGUSR2"}, 0
     without_check = {"lock.isValid() && !lock.signal.aborted": "true", "{ signal: lock.signal }": "{}"}
     long_pause, without_pause = {"sleep(1000": "sleep(600000"}, {"finally {": "finally {} {"}
 
@@ -424,7 +425,7 @@ class Pm2(Replicas, unittest.TestCase):
 
 
 class Go(StandAlone, unittest.TestCase):
-    section, without_shutdown, exit_code = ("Go", "go"), {"SIGTERM": "SIGUSR2"}, 0
+    section, without_shutdown, exit_code = ("Go", "go", GUIDE), {"SIGTERM": "SIGUSR2"}, 0
     without_check = {"return err\n": "\n", "<-ctx.Done()": "<-context.Background().Done()"}
     long_pause, without_pause = {"After(time.Second)": "After(time.Hour)"}, {"defer func() {": "defer func() { return"}
 
@@ -464,7 +465,7 @@ FLAGGED_STEP = "try { schedule(lock.token()); } finally { Thread.currentThread()
 
 
 class Java(StandAlone, unittest.TestCase):
-    section, without_shutdown, exit_code = ("Java", "java"), {"client::close": "() -> {}"}, 143
+    section, without_shutdown, exit_code = ("Java", "java", GUIDE), {"client::close": "() -> {}"}, 143
     without_check = {"lock.isValid(Duration.ZERO)": "true"}
     long_pause, without_pause = {"sleep(1000)": "sleep(600000)"}, {"if (lock.isValid(Duration.ZERO)": "if (false"}
 
@@ -491,7 +492,7 @@ class Java(StandAlone, unittest.TestCase):
 
 
 class Spring(Service, unittest.TestCase):
-    section, exit_code = ("Spring", "java"), 143
+    section, exit_code = ("A leader", "java", "examples/java/spring.md"), 143
     without_shutdown = {"candidate.join()": "candidate.join(1)", "@Autowired Client client":
                         "Client client = new Client(new ClientOptions())"}
     without_check, without_flag = Java.without_check, {" && isRunning": ""}

@@ -9,6 +9,7 @@ import unittest
 import tree
 
 PYTHON, JAVA = "clients/python/fencelock/", "clients/java/dev/fencelock/"
+COLUMNS = {"python": "Python", "node": "Node.js", "go": "Go", "java": "Java", "c": "C"}  # of options.md
 
 
 def read(pattern):
@@ -80,6 +81,7 @@ def causes(source):
 
 
 # A page, the section with its table (None: anywhere on the page), the sources, and how to find the names in them.
+# A language's tables are its column in options.md.
 PLACES = [
     ("python", "Client options", PYTHON + "_client.py", python_options("__init__")),
     ("python", "Lock options", PYTHON + "_client.py", python_options("lock.*")),
@@ -92,7 +94,7 @@ PLACES = [
     ("node", "Lock options", "clients/node/*.d.ts", node_options("Lock")),
     ("node", "Leader election", "clients/node/*.d.ts", node_options("Election")),
     ("node", "Fence options", "clients/node/*.d.ts", node_options("Claim|Fence")),
-    ("node", "Queries", "clients/node/*.d.ts", node_query_options),
+    ("node", "Queries and watches", "clients/node/*.d.ts", node_query_options),
     ("node", None, "clients/node/*.d.ts", node_options(r"\w+")),
     ("go", "Client options", "clients/go/*.go", go_fields("Options")),
     ("go", "Lock options", "clients/go/*.go", go_options("LockOption")),
@@ -121,29 +123,53 @@ def word(name):
     return rf"(?<![\w-]){name}(?![\w-])"
 
 
-def undocumented(names, page, section):
-    """In a section, a name must begin a row that has no empty cell. Elsewhere, any inline code counts."""
-    page = re.sub(r"(?s)```.*?```", "", page)
+def column(language, text):
+    """The language's cells in the tables of options, from the rows that have no empty cell."""
+    cells = []
+    for table in re.findall(r"(?m)^(?:\|.*\n)+", text):
+        header, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
+        if language in header:
+            cells += [row[header.index(language)] for row in rows if len(row) == len(header) and all(row)]
+    return "\n".join(cells)
+
+
+def documentation(page, section):
+    """With a section, only the language's column in that table counts. Otherwise the page counts too."""
+    options = read("docs/reference/options.md")
+    if section and page in COLUMNS:
+        return column(COLUMNS[page], section_of(options, section))
+    text = re.sub(r"(?s)```.*?```", "", read(f"docs/reference/{page}.md"))
     if section:
-        text = page.partition(f"\n## {section}\n")[2].partition("\n## ")[0]
-        page = " ".join(re.findall(r"(?m)^\| ([^|\n]+) \|(?: [^|\n]+ \|)+$", text))
-    code = "\n".join(re.findall(r"`([^`]+)`", page))
+        return " ".join(re.findall(r"(?m)^\| ([^|\n]+) \|(?: [^|\n]+ \|)+$", section_of(text, section)))
+    return text + column(COLUMNS.get(page), options)
+
+
+def section_of(text, heading):
+    return text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+
+
+def undocumented(names, text):
+    code = "\n".join(re.findall(r"`([^`]+)`", text))
     return sorted({name for name in names if not re.search(word(name), code)})
 
 
 class PublicOptions(unittest.TestCase):
     def test_each_name_is_on_its_page(self):
         for page, section, sources, find in PLACES:
-            with self.subTest(page=f"docs/reference/{page}.md", section=section):
+            with self.subTest(page=page, section=section):
                 names = find(read(sources))
                 self.assertTrue(names, f"found no names in {sources}")
-                self.assertEqual(undocumented(names, read(f"docs/reference/{page}.md"), section), [])
+                self.assertEqual(undocumented(names, documentation(page, section)), [])
 
     def test_it_fails_for_a_name_that_leaves_its_page(self):
         for page, section, sources, find in PLACES:
-            text = read(f"docs/reference/{page}.md")
+            text = documentation(page, section)
             for name in set(find(read(sources))):
-                self.assertEqual(undocumented([name], re.sub(word(name), "gone", text), section), [name])
+                self.assertEqual(undocumented([name], re.sub(word(name), "gone", text)), [name])
+
+    def test_it_fails_for_a_name_in_another_column_or_an_incomplete_row(self):
+        table = "| meaning | Python | Go |\n| --- | --- | --- |\n| x | `a` | `b` |\n| | `c` | `d` |\n"
+        self.assertEqual(undocumented("abcd", column("Python", table)), ["b", "c", "d"])
 
     def test_it_fails_for_a_new_name_in_the_sources(self):
         additions = [
@@ -160,7 +186,7 @@ class PublicOptions(unittest.TestCase):
         for changed, before, added, name in additions:
             found = {each for page, section, sources, find in PLACES if page == changed
                      for each in undocumented(find(read(sources).replace(before, before + added)),
-                                              read(f"docs/reference/{page}.md"), section)}
+                                              documentation(page, section))}
             self.assertEqual(found, {name}, before)
 
 

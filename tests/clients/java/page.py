@@ -9,8 +9,7 @@ from clients.conformance import pages
 from rig import throw_away_node
 
 NEED_A_FRAMEWORK = (  # tests/frameworks/java runs these
-    "Spring", "ShedLock", "JPA without Spring", "Spring and ShedLock", "HTTP status codes", "Test a locked method",
-    "Reactor and WebFlux")
+    "Spring", "ShedLock", "JPA without Spring", "Spring and ShedLock", "HTTP status codes", "Test a locked method")
 WRAPPER = """
 import static org.junit.Assert.*;
 import dev.fencelock.*;

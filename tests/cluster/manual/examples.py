@@ -71,10 +71,9 @@ class Examples(unittest.TestCase):
         gateway.stop()
         self.assertEqual(example.wait(60), 0)
 
-    def test_the_page_for_other_languages_shows_one_program_and_links_to_the_others(self):
+    def test_the_page_for_other_languages_links_to_each_program(self):
         page = pathlib.Path(ROOT, "docs/guide/other-languages.md").read_text()
-        self.assertIn(pathlib.Path(ROOT, "examples/languages/pay.php").read_text(), page)
-        for name in "pay.rb", "pay.rs", "Pay.cs":
+        for name in "pay.php", "pay.rb", "pay.rs", "Pay.cs":
             self.assertIn(f"](../../examples/languages/{name})", page)
 
     def test_the_c_worker_settles_its_invoice(self):

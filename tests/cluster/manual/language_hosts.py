@@ -14,7 +14,6 @@ import subprocess
 import tempfile
 import unittest
 
-from fence.stores import texts
 from frameworks.replicas import replaced
 from rig import BUILD, PATIENCE, ROOT, Bed, Redis, Server, free_address, run, wait_for
 
@@ -98,7 +97,7 @@ class PhpFpm(Host):
 
     def pay(self, name, step, changes=None):
         """Takes the lock `name`, and runs `step` inside the transaction."""
-        (code,) = texts.examples("PHP", "php", "docs/guide/other-languages.md")
+        code = (EXAMPLES / "pay.php").read_text()
         self.request(name, leaves=name == "browser-leaves", code=replaced(code, {
             NAME: name, "$argv[1]": str(self.database), "STDERR": "fopen('php://output', 'w')", "STDIN": "$body",
             "try {": "$body = fopen('php://input', 'r'); try {",

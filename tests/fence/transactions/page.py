@@ -12,7 +12,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 def examples(language):
     """Those of its reference page follow."""
     pages = ROOT / "clients" / language / "README.md", *ROOT.glob(f"docs/reference/{language}.md")
-    sections = [page.read_text().split("\n## Protect your writes\n")[1].split("\n## ")[0] for page in pages]
+    sections = [page.read_text().partition("\n## Protect your writes\n")[2].split("\n## ")[0] for page in pages]
     return re.findall(r"^```(?!sql)\w+\n(.*?)^```", "".join(sections), re.MULTILINE | re.DOTALL)
 
 

@@ -73,7 +73,7 @@ class Deployments:
         self.check(".output", "-e", SERVE_AND_ASK, "./server/index.mjs")
 
     def test_next_standalone_with_webpack(self):
-        (config,) = texts.examples("pnpm and Next.js", "js", "clients/node/README.md")
+        (config,) = texts.examples("Install the package", "js", "examples/node/nextjs.md")
         self.build({"app/route.js": HANDLER + "export const GET = handle;",
                     "next.config.mjs": config.replace("{", '{ output: "standalone",', 1)},
                    "node_modules/.bin/next", "build", "--webpack")

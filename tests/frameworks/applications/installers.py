@@ -8,7 +8,7 @@ from frameworks.applications import modules
 from frameworks.replicas import replaced
 from rig import throw_away_node
 
-SECTION, PAGE = "pnpm and Next.js", "clients/node/README.md"
+SECTION, PAGE = "Install the package", "examples/node/nextjs.md"
 TAKE_A_LOCK = """
 import { Client } from "fencelock";
 export const dynamic = "force-static"; // `next build` then runs the route

@@ -23,11 +23,16 @@ HERE = pathlib.Path(__file__).resolve().parent
 TESTING, WATCHING = "docs/guide/testing.md", "docs/guide/watching.md"
 EXAMPLES = pathlib.Path(ROOT, "examples/watching")
 HEALTH, SPANS, WITHOUT_NODE = "A health check", "The wait in a trace", "A job's logic without a node"
+LOCKED = "A method with `@Locked`"
+SECTIONS = {HEALTH: (HEALTH, WATCHING), SPANS: (SPANS, "examples/watching/opentelemetry.md"),
+            "Django": ("Tests", "examples/python/django.md"), "Spring": ("Tests", "examples/java/spring.md"),
+            LOCKED: (LOCKED, "examples/java/spring.md")}
 CLAIM, WRITE = "SELECT fencelock.claim('nightly-report', 9);", "INSERT INTO report VALUES (now(), '');"
 
 
-def recipe(heading, language):
-    (code,) = texts.examples(heading, language, WATCHING if heading in (HEALTH, SPANS) else TESTING)
+def recipe(name, language):
+    heading, page = SECTIONS.get(name, (name, TESTING))
+    (code,) = texts.examples(heading, language, page)
     return code
 
 
@@ -100,7 +105,7 @@ class Excerpts(unittest.TestCase):
             source = "".join(file.read_text() for file in example.rglob(files))
             for heading in framework, *headings:
                 self.assertIn(" ".join(recipe(heading, language).split()), " ".join(source.split()))
-        self.assertIn(" ".join(recipe("A method with `@Locked`", "java").split()), " ".join(source.split()))
+        self.assertIn(" ".join(recipe(LOCKED, "java").split()), " ".join(source.split()))
 
     def test_the_applications_have_the_tested_versions(self):
         pinned = {(name.partition("[")[0], version) for file in HERE.parent.glob("python/requirements*.txt")

@@ -29,7 +29,7 @@ def debit_of(heading):
 def recipes():
     return {
         "sql": "db := sqlxDB.DB\n" + example("database/sql"),
-        "sqlx": "db := sqlxDB\n" + debit_of("database/sql") + example("sqlx", "docs/reference/go.md"),
+        "sqlx": "db := sqlxDB\n" + debit_of("database/sql") + example("Pay an invoice", "examples/go/sqlx.md"),
         "pgx": example("pgx and sqlc"),
         "pgx-claim": debit_of("pgx and sqlc") + example("In your own transaction"),
         "gorm": "db := gormDB\n" + example("GORM"),

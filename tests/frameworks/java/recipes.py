@@ -10,8 +10,10 @@ from releases import released
 from rig import ROOT
 
 PAGE, REFERENCE = "clients/java/README.md", "docs/reference/java.md"
+SPRING, SHEDLOCK, REACTOR, KOTLIN = (f"examples/java/{name}.md" for name in ("spring", "shedlock", "reactor", "kotlin"))
 REPORTS = f"{ROOT}/examples/spring/src/main/java/shop/ReportService.java"
-FILES = [__file__, REPORTS, *(f"{ROOT}/{page}" for page in (PAGE, REFERENCE, replicas.PAGE, transfers.PAGE))]
+FILES = [__file__, REPORTS, *(f"{ROOT}/{page}" for page in (PAGE, REFERENCE, transfers.PAGE)),
+         *(f"{ROOT}/{recipe}" for recipe in (SPRING, SHEDLOCK, REACTOR, KOTLIN))]
 
 
 def example(heading, language="java", page=PAGE):
@@ -50,15 +52,16 @@ def locked():
 
 
 def first_steps():
-    return {"lock errors": example("HTTP status codes"),
+    return {"lock errors": example("HTTP status codes", page=SPRING),
             "locked method with a short wait": replaced(locked()["locked method"], {'"30s"': '"200ms"'}),
-            "locked test": replaced(example("Test a locked method"), {"\nvoid ": "\npublic void "}),  # for JUnit 4
-            "reactor": example("Reactor and WebFlux", page=REFERENCE)}
+            "locked test": replaced(example("Test a locked method", page=SPRING),
+                                    {"\nvoid ": "\npublic void "}),  # for JUnit 4
+            "reactor": example("Hold a lock", page=REACTOR)}
 
 
 def report_service():
     """The example's scheduled method with the guide's schedule, and its writeReport() with the test's slow work."""
-    (schedule,) = re.findall(r"`schedule.report=(.+?)`", texts.section("Spring", replicas.PAGE))
+    (schedule,) = re.findall(r"`schedule.report=(.+?)`", texts.section("A scheduled job", SPRING))
     source = replaced(pathlib.Path(REPORTS).read_text(), {"${schedule.report}": schedule,
                                                           "= buildReport()": "= buildReport(day)"})
     return re.findall(r"(?ms)^    (?:@Scheduled|void writeReport).*?^    }\n", source)
@@ -71,9 +74,9 @@ def jobs():
     renamed = {"SpringFence.claim(": "SpringFence.fence("}  # the controls are from earlier releases
     earlier = example("Spring and ShedLock", page=f"{released.source('c447fb11')}/{PAGE}")
     scheduled, write_report = report_service()
-    shedlock = example("Spring", page=replicas.PAGE)
+    shedlock = example("A scheduled job", page=SHEDLOCK)
     shedlock = replaced(shedlock, often | {'"30m"': f'"{replicas.LIMIT_SECONDS}s"'}) + write_report
-    billing = replaced(example("ShedLock"), client)
+    billing = replaced(example("Replace the provider", page=SHEDLOCK), client)
     provider = replaced(billing, {"billing/": ""})
     return {
         "billing provider": replaced(billing, {"class Locks": "class BillingLocks"}),
@@ -94,6 +97,6 @@ def jobs():
 
 
 def inserted(source):
-    pieces = payments() | locked() | jobs() | {"coroutines": example("Kotlin coroutines", "kotlin", REFERENCE)}
+    pieces = payments() | locked() | jobs() | {"coroutines": example("Hold a lock", "kotlin", KOTLIN)}
     pieces |= first_steps()
     return re.sub(r"// RECIPE (.+)", lambda found: pieces[found[1]], source)

@@ -97,13 +97,13 @@ class Alembic(Project):
                    f"revision, down_revision = 'm{self.count}', {earlier!r}\n{text}")
 
     def add_kit(self):
-        self.add_file(*texts.examples("Alembic", "python", texts.MIGRATIONS))
+        self.add_file(*texts.examples("Load the kit", "python", "examples/python/alembic.md"))
 
 
 class SqlFiles(Project):
-    """`kit_recipe` is a heading of the guide, whose commands write one file."""
+    """`kit_recipe` is a heading and its page, whose commands write one file."""
 
-    kit_recipe, file_name = "Flyway", "{}_step.sql"
+    kit_recipe, file_name = ("Flyway", texts.MIGRATIONS), "{}_step.sql"
 
     def sql(self, statements):
         return statements
@@ -116,7 +116,8 @@ class SqlFiles(Project):
         self.write(self.next_file(), "\n".join(statements))
 
     def add_kit(self):
-        (commands,) = texts.examples(self.kit_recipe, "sh", texts.MIGRATIONS)
+        heading, page = self.kit_recipe
+        (commands,) = texts.examples(heading, "sh", page)
         texts.shell(re.sub(r"\w+\.sql", self.next_file(), commands), cwd=self.directory, check=True)
 
 
@@ -138,7 +139,7 @@ class Psql(SqlFiles):
 
 
 class Goose(SqlFiles):
-    kit_recipe = "goose"
+    kit_recipe = "Load the kit", "examples/go/goose.md"
 
     def __init__(self, directory):
         super().__init__(directory)
@@ -193,4 +194,4 @@ class Knex(SqlFiles):
         super().add(f"exports.up = (knex) => knex.raw({text});", "exports.down = async () => {};")
 
     def add_kit(self):
-        super().add(*texts.examples("Knex", "js", texts.MIGRATIONS))
+        super().add(*texts.examples("Load the kit", "js", "examples/node/knex.md"))

@@ -1,14 +1,18 @@
-"""The code of coming-from.md, and the redis-py programs that the page only describes."""
+"""The code of coming-from.md and its recipes, and the redis-py programs that they only describe."""
 import re
 
 from fence.stores import texts
 
 PAGE = "docs/reference/coming-from.md"
+RECIPES = {"Redisson": "examples/java/redisson.md", "Spring's LockRegistry": "examples/java/lock-registry.md",
+           "Redlock": "examples/node/redlock.md"}
+RECIPES |= dict.fromkeys(["redis-py", "Both locks for a block", "Both locks for a throttle or a job",
+                          "Both locks for a leader"], "examples/python/redis-py.md")
 PREFIX = "billing/"
 
 
 def recipe(heading, language="python", index=0):
-    return texts.examples(heading, language, PAGE)[index]
+    return texts.examples(heading, language, RECIPES.get(heading, PAGE))[index]
 
 
 def pair(heading, language, index=0):
@@ -19,7 +23,7 @@ def pair(heading, language, index=0):
 
 def cell(heading, old):
     """The code with which a table translates `old`."""
-    return re.search(rf"`{re.escape(old)}` \| `(.*?)`", texts.section(heading, PAGE))[1]
+    return re.search(rf"`{re.escape(old)}` \| `(.*?)`", texts.section(heading, RECIPES[heading]))[1]
 
 
 OLD_BLOCK, BLOCK = pair("A short block", "python")

@@ -7,15 +7,19 @@ from frameworks import payments, transfers
 from frameworks.node import runtime
 from frameworks.replicas import replaced
 
-PAGE, REFERENCE = "clients/node/README.md", "docs/reference/node.md"
+PAGE = "clients/node/README.md"
 POOL, FENCED, LOOP = texts.examples("Protect your writes", "js", PAGE)
 # The worker's first transaction only loads the account.
 BREAK_SECOND_BEGIN = """let borrowed = 0;
     pool.on("acquire", ({ connection }) => { if (++borrowed === 2) connection.stream.destroy(); });"""
 
 
-def recipe_for(heading, page=REFERENCE):
+def recipe_for(heading, page=PAGE):
     return texts.examples(heading, "js", page)[0]
+
+
+def recipe_in(name):
+    return recipe_for("Pay an invoice", f"examples/node/{name}.md")
 
 
 class Recipe(payments.Cases):
@@ -36,7 +40,7 @@ class Pg(Recipe, unittest.TestCase):
 
 
 class Drizzle(Recipe, unittest.TestCase):
-    recipe = recipe_for("In your own transaction", PAGE)
+    recipe = recipe_for("In your own transaction")
 
     def pay_after_a_failed_begin(self, recipe):
         pool = replaced(POOL, {"Pool({": "Pool({ max: 1,"}) + BREAK_SECOND_BEGIN
@@ -54,7 +58,7 @@ class Drizzle(Recipe, unittest.TestCase):
 
 
 class Kysely(Recipe, unittest.TestCase):
-    recipe = recipe_for("Kysely")
+    recipe = recipe_in("kysely")
 
     def test_control_without_the_listener_of_the_page_the_process_ends(self):
         command = self.command_with(replaced(POOL, {'pool.on("connect"': "//"}))
@@ -72,19 +76,19 @@ class Prisma8(Recipe, unittest.TestCase):
 
 
 class Typeorm(Recipe, unittest.TestCase):
-    recipe = recipe_for("TypeORM")
+    recipe = recipe_in("typeorm")
 
 
 class Sequelize(Recipe, unittest.TestCase):
-    recipe = recipe_for("Sequelize")
+    recipe = recipe_in("sequelize")
 
 
 class Knex(Recipe, unittest.TestCase):
-    recipe = recipe_for("Knex")
+    recipe = recipe_in("knex")
 
 
 class MikroOrm(Recipe, unittest.TestCase):
-    recipe = recipe_for("MikroORM")
+    recipe = recipe_in("mikroorm")
 
     def worker_with(self, changes):
         command = self.command_with(POOL, replaced(self.recipe, changes))
@@ -122,7 +126,7 @@ class MikroOrm(Recipe, unittest.TestCase):
 
 
 class Postgres4(Recipe, unittest.TestCase):
-    recipe = recipe_for("postgres.js")
+    recipe = recipe_in("postgres-js")
 
 
 class Types(unittest.TestCase):

@@ -104,7 +104,8 @@ class Alchemy(shops.Alchemy):
             with self.sessions[mode]() as session:
                 return str(eval(pages.count_on_primary("SQLAlchemy"), self.names | {"session": session}))
 
-        code = job_of(recipe("APScheduler", "python"), mode, {"fencelock.fenced(Session, lock)": "Session.begin()"})
+        code = job_of(recipe("A scheduled job", "python", page="examples/python/apscheduler.md"), mode,
+                      {"fencelock.fenced(Session, lock)": "Session.begin()"})
         sessions = self.sessions["plain" if mode == "plain" else "page"]
         defined("nightly_report", code, build_report=build_report, Session=sessions, Report=self.Report)(DAY)
 

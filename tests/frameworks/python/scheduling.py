@@ -6,7 +6,7 @@ import tempfile
 import unittest
 
 from frameworks import fates, replicas
-from frameworks.replicas import REFERENCE, control, example, recipe, replaced
+from frameworks.replicas import control, example, recipe, replaced
 from frameworks.shop import Shop
 from rig import PATIENCE, Redis, Server, run
 
@@ -97,7 +97,8 @@ def apscheduler(job):
 
 
 def apscheduler_recipe():
-    return replaced(recipe("APScheduler", "python"), {'minute="*/10"': 'second="*"'})
+    return replaced(recipe("A scheduled job", "python", page="examples/python/apscheduler.md"),
+                    {'minute="*/10"': 'second="*"'})
 
 
 class APScheduler(replicas.Cases, unittest.TestCase):
@@ -144,7 +145,7 @@ class KilledCeleryWorker(unittest.TestCase):
     def payments_after_a_kill(self, wait, retries, ttl=10):
         shop = self.enterContext(Shop("CREATE TABLE attempt (pid int, id serial); CREATE TABLE payment (invoice text)"))
         broker = f"redis://{self.enterContext(Redis()).address}"
-        task = replaced(recipe("Celery tasks that must not be skipped", "python", page=REFERENCE),
+        task = replaced(recipe("Tasks that must not be skipped", "python", page="examples/python/celery.md"),
                         {} if retries else {"autoretry_for=": "unused="})
         command = celery_worker(self, f"WAIT, TTL = {wait}, {ttl}" + PAYMENT + task, broker)
         worker = self.enterContext(Server(*command, env=shop.environment, process_group=0))
