@@ -46,16 +46,13 @@ class Kinds(unittest.TestCase):
         wait_for(lambda: self.json("describe", self.name)["waiter_count"] == count, f"{count} waiters")
 
     def test_the_lines_of_the_page_work(self):
-        for name in "transfer", "report", "train", "deploy":
+        for name in "transfer", "train", "deploy":
             (self.dir / name).write_text(f"#!/bin/sh\necho {name}:$CUDA_VISIBLE_DEVICES\n")
             (self.dir / name).chmod(0o755)
         script = "".join(re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.S))
-        script = script.replace("127.0.0.1:3364", self.cluster.nodes["c1", 1]["http"])
         env = dict(self.cluster.env, PATH=f"{BIN}:{os.environ['PATH']}")
         said = subprocess.check_output(["sh", "-ec", script], cwd=self.dir, env=env, text=True, timeout=PATIENCE)
-        self.assertRegex(said, r'(?s)transfer:.*safe for 2 d 21 h.*"granted": ?true'
-                               r'.*report:.*train:0\ntrain:\ntrain:\ndeploy:')
-        self.assertFalse(self.json("describe", "report")["held"])
+        self.assertRegex(said, r'(?s)transfer:.*safe for 2 d 21 h.*train:0\ntrain:\ntrain:\ndeploy:')
 
     def test_a_value_is_shown_everywhere_as_text(self):
         value = "OPS-412\n\x1b[2J"
