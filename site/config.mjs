@@ -1,4 +1,4 @@
-// VitePress's settings. README.md is the front page, and the tables of docs/README.md are the sidebar.
+// VitePress's settings. README.md is the front page, and the lists of docs/README.md are the sidebar.
 import { readFileSync } from "node:fs";
 import { posix } from "node:path";
 
@@ -15,8 +15,8 @@ const sources = process.env.SITE_SOURCES || "https://github.com/fencelock/fencel
 /** @param {string} section of docs/README.md, beginning with its heading */
 function sidebarGroup(section) {
   const [heading, ...lines] = section.split("\n");
-  const table = lines.filter((line) => line.startsWith("|")).join("\n");
-  const items = [...table.matchAll(/\[([^\]]+)\]\(([^)#]+)\.md\)/g)]
+  const list = lines.filter((line) => line.startsWith("- ")).join("\n");
+  const items = [...list.matchAll(/\[([^\]]+)\]\(([^)#]+)\.md\)/g)]
     .map(([, title, page]) => ({ text: title.replaceAll("`", ""), link: posix.join("/docs", page) }));
   return { text: heading, items, collapsed: !["Start here", "Guide"].includes(heading) };
 }

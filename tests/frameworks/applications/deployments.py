@@ -87,7 +87,7 @@ class Npm(Deployments, unittest.TestCase):
 
 
 class HoistedPnpm(Deployments, unittest.TestCase):
-    (settings,) = texts.examples("Processes, threads and bundlers", "yaml", "docs/reference/node.md")
+    (settings,) = texts.examples("Deploy the native files", "yaml", "examples/node/file-tracing.md")
 
     @classmethod
     def install(cls):

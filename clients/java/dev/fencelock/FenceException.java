@@ -3,7 +3,7 @@ package dev.fencelock;
 /**
  * The fence cannot protect this transaction. {@link #reason} is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED,
  * NO_KIT, OTHER_CONNECTION or CLAIM_FAILED. In Spring, it can also be PENDING_CHANGES, DETACHED_ENTITY or CANNOT_WATCH.
- * docs/reference/losses.md explains each reason.
+ * The message explains the case, and docs/reference/losses.md says more about some reasons.
  */
 public final class FenceException extends FencelockException {
     /** Creates the exception. {@code cause} is the database driver's error, or null. */
