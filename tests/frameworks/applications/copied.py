@@ -169,7 +169,8 @@ class Django(Application, unittest.TestCase):
         self.shell("pip install pytest==9.2.0 pytest-django==4.14.0")
         (self.directory / "habits.py").write_text(HABITS)
         self.assertIn("3 failed, 3 passed", self.shell(pytest, code=1))
-        (self.directory / "conftest.py").write_text(*texts.examples("pytest-django", "python", "examples/python/django.md"))
+        (conftest,) = texts.examples("pytest-django", "python", "examples/python/django.md")
+        (self.directory / "conftest.py").write_text(conftest)
         self.assertIn("6 passed", self.shell(pytest))
 
     def test_the_migrations_match_the_models_and_can_be_reversed(self):
