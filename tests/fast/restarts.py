@@ -227,7 +227,7 @@ class OneRedis(Holders):
             way.target = restarted.address
             way.disconnect()
         wait_for(lambda: refuses(1) is False, "a grant by the new server")
-        time.sleep(6)  # the leader ignores a report for 3 s
+        time.sleep(18)  # the leader tolerates a difference for 15 s
         self.assertFalse(warns())
 
     def test_a_gateway_stops_cleanly_while_a_paused_client_delays_it(self):
