@@ -28,6 +28,7 @@ struct call {
     uint64_t sent_us;
     uint64_t serial;  /* of the document, or of the reader's secret */
     unsigned variant; /* of the document */
+    bool is_stale_ok;
 };
 
 struct documents {
@@ -196,10 +197,12 @@ static void check_admission(struct documents *d, const struct call *call)
                       (ull)((call->sent_us - d->serials[call->serial + 2].since_us) / MS));
 }
 
-/* A client gives up after this answer, so a gateway that does not know must give another one. */
+/* A client gives up after this answer, so a gateway that does not know must give another one. A
+ * node that lags judges a stale read by its own rules, as it does without a document. */
 static void check_refusal(struct documents *d, const struct call *call)
 {
-    if (call->serial == LASTING_SECRET && was_in_force(d, d->imported + 1, call->sent_us))
+    if (call->serial == LASTING_SECRET && !call->is_stale_ok &&
+        was_in_force(d, d->imported + 1, call->sent_us))
         timeline_fail(d->region->time, "a valid secret was refused for good");
 }
 
@@ -232,7 +235,7 @@ static void read_lock(struct documents *d)
         d->read.serial = d->latest - age;
     snprintf(d->authorization, sizeof d->authorization, "Bearer secret-%llu", (ull)d->read.serial);
     request.name = "n0";
-    request.stale_ok = timeline_one_in(d->region->time, 2);
+    request.stale_ok = d->read.is_stale_ok = timeline_one_in(d->region->time, 2);
     send_call(&d->read, &d->reader, hear_read, "/fencelock.v1.LockService/Describe", &request.base);
 }
 
@@ -264,8 +267,8 @@ static void check_gateways(struct documents *d)
     struct region *g = d->region;
 
     follow_log(d);
-    if (d->latest == d->imported)
-        timeline_fail(g->time, "V3: no document was accepted");
+    if (d->imported == 0) /* it is refused while a gateway has a rules file that is not in force */
+        return;
     for (unsigned i = 0; i < g->options.gateways; i++)
         if (fl_rules_serial(fl_gateway_rules(g->gateways[i].gateway)) != d->latest)
             timeline_fail(g->time, "%s does not use the last document",
