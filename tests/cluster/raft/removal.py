@@ -37,6 +37,13 @@ class Plain(unittest.TestCase):
     def setUp(self):
         self.bed = self.enterContext(Bed(nodes=4, certs=self.certs()))
         self.bed.converged()
+        wait_for(self.has_node_4_stored_the_members, "the log of node 4")
+
+    def has_node_4_stored_the_members(self):
+        """A node applies committed entries before it has stored them. If it is killed then, it returns empty, and
+        cannot learn of its removal, because it looks like a node that is about to be added."""
+        return any(member.node_id == 4 and member.match_index > 0 for node in self.bed.lock(1).statuses()
+                   if node.role == "leader" for member in node.members)
 
     def await_links_of_node_4(self):
         wait_for(lambda: len(self.bed.statuses(4)) == 4, "node 4 to reach all nodes")
