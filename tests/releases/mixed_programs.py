@@ -82,7 +82,7 @@ class Mixed(unittest.TestCase):
         python += [f"-k*.{case}" for case in set(re.findall(r"def (test_\w+)", sources)) - changed]
         # A case also runs if the name of its parent matches.
         kept = f"--test --test-name-pattern='^(?!<root>$|.*({'|'.join(NODE_CHANGES)}))'"
-        tests["client_node"]["cmd"] = [word.replace("--test", kept) for word in tests["client_node"]["cmd"]]
+        tests["client_node"]["cmd"] = [word.replace("--test", kept, 1) for word in tests["client_node"]["cmd"]]
         tests["client_java"]["cmd"] += java_filter(build)  # the script adds the main class after its arguments
         # A released tree has no git history, from which its tests could read the releases before it.
         for commit in released.commits():

@@ -28,7 +28,7 @@ const isFree = (name) => async () => (await client.describe(name)).holders.lengt
 
 async function takeAway(name) {
   const [{ token }] = (await client.describe(name)).holders;
-  await run(tool, ["force-release", name, "--token", token, "--by", "ops", "--reason", "test"]);
+  await run(tool, ["force-release", name, "--token", token, "--by", "ops", "--reason", "test", "--timeout", "60"]);
 }
 
 /** Another process, with the client's classes in scope. */

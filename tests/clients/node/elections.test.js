@@ -97,11 +97,12 @@ test("a standby refuses work that could never run", limit, async () => {
 });
 
 test("a leader's work does not start if other work blocks until its leadership is lost", limit, async () => {
-  const starts = [];
+  const MAX_HOLD = 2000, starts = [];
   const stops = ["a", "b"].map((name) => startLead(name, (lock) => {
     starts.push(lock.isValid());
-    while (starts.length === 1 && lock.isValid()) block(10);
-  }, { maxHold: 3000 }));
+    // The other leadership may have begun a little later. Outlast it by far, or it could end just as its work starts.
+    if (starts.length === 1) block(2 * MAX_HOLD);
+  }, { maxHold: MAX_HOLD }));
   block(500); // both grants wait for the event loop
   await until(() => starts.length >= 2);
   await Promise.all(stops.map((stop) => stop()));

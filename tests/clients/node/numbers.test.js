@@ -60,8 +60,10 @@ test("a watch pauses and resumes each time that its reader is late", async (t) =
   for (const backlog of [1000, 1200]) { // at the limit, and beyond it
     for (let i = 0; i < backlog; i += 2 * names.length) await client.withLock(names, () => {});
     await waitFor(isPaused);
-    for (let i = 0; i < backlog; i++) {
-      assert.equal((await events.next()).value.kind, i % (2 * names.length) < names.length ? "granted" : "ended");
+    for (let i = 0; i < backlog;) {
+      const { kind } = (await events.next()).value;
+      if (kind === "caught_up") continue; // after a stall, the watch has connected again
+      assert.equal(kind, i++ % (2 * names.length) < names.length ? "granted" : "ended");
       assert.equal(isPaused(), false);
     }
   }
