@@ -2,12 +2,10 @@ package fencelock
 
 import (
 	"fmt"
-	"log"
-	"sync"
 	"time"
-)
 
-var warnedOptions sync.Map
+	"github.com/fencelock/fencelock/clients/go/internal/backend"
+)
 
 // checkUnit rejects a limit under a millisecond. A bare number counts as nanoseconds, so a time that was meant as seconds
 // would protect nothing. A longer limit under a second causes only a warning, because a computed time, such as the rest
@@ -18,9 +16,7 @@ func checkUnit(option string, limit time.Duration) error {
 			"computed time, pass max(d, time.Millisecond)", option, limit))
 	}
 	if limit > 0 && limit < time.Second {
-		if _, hasWarned := warnedOptions.LoadOrStore(option, true); !hasWarned {
-			log.Printf("fencelock: %s is only %v: did you forget a unit such as time.Second?", option, limit)
-		}
+		backend.WarnOnce(option+" is only %v: did you forget a unit such as time.Second?", limit)
 	}
 	return nil
 }

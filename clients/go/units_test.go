@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fencelock/fencelock/clients/go/internal/backend"
 )
 
 func TestAHoldTimeWithoutAUnitIsReported(t *testing.T) {
@@ -14,7 +16,10 @@ func TestAHoldTimeWithoutAUnitIsReported(t *testing.T) {
 	for name, option := range map[string]func(time.Duration) LockOption{"MinHold": MinHold, "MaxHold": MaxHold} {
 		for limit, isReported := range map[time.Duration]bool{time.Millisecond: true, 3600000: true, 0: false, time.Second: false} {
 			logged.Reset()
-			warnedOptions.Delete(name)
+			backend.Warnings.Range(func(format, _ any) bool {
+				backend.Warnings.Delete(format)
+				return true
+			})
 			if _, err := newLockOptions([]Member{{Name: "job"}}, []LockOption{option(limit)}); err != nil {
 				t.Fatal(err)
 			}
