@@ -3,8 +3,6 @@
 package native
 
 // #include "callbacks.h"
-// /* cgo cannot name a member of an anonymous union. */
-// static uint64_t lock_delay_left_ms(const struct fl_description *d) { return d->lock_delay_left_ms; }
 import "C"
 
 import (
@@ -25,7 +23,7 @@ func (c *client) Describe(ctx context.Context, r wire.DescribeRequest) (*wire.De
 	found := (*C.struct_fl_description)(result)
 	defer C.fl_description_free(found)
 	d := &wire.DescribeResponse{WaiterCount: uint32(found.waiter_count), Limit: uint32(found.limit),
-		LockDelayLeft: duration(C.lock_delay_left_ms(found))}
+		LockDelayLeft: duration(found.lock_delay_left_ms)}
 	holders := unsafe.Slice(found.holders, found.n_holders)
 	for i := range holders {
 		holder := newHolder(&holders[i])
