@@ -35,7 +35,7 @@ public final class Election implements AutoCloseable {
     private final long number = NUMBERS.incrementAndGet();
     private final AtomicBoolean isEnding = new AtomicBoolean();
     private final Call end = new Call();
-    private final Handle handle = new Handle(null, C::fl_election_free);
+    private final Handle handle;
     private volatile boolean isClosed;
     private CompletableFuture<Void> lastErrorReport = CompletableFuture.completedFuture(null);
     private int lastErrorCode;
@@ -51,7 +51,7 @@ public final class Election implements AutoCloseable {
         request.ctx = number;
         request.max_hold_ms = milliseconds(options.maxHold, "maxHold");
         request.value = options.value;
-        handle.open(() -> join(nativeClient, request)); // the first callback can come before the library returns
+        handle = new Handle(join(nativeClient, request), C::fl_election_free);
     }
 
     private Pointer join(Pointer nativeClient, NativeElectionOptions request) {

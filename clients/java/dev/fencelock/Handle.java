@@ -4,7 +4,6 @@ import com.sun.jna.Pointer;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 import java.util.function.Consumer;
 import java.util.function.Function;
-import java.util.function.Supplier;
 
 /** A native object. Threads may use it while another one closes it: close() waits for them. */
 final class Handle {
@@ -15,11 +14,6 @@ final class Handle {
     Handle(Pointer pointer, Consumer<Pointer> free) {
         this.pointer = pointer;
         this.free = free;
-    }
-
-    /** For a handle that has no object yet. Its users wait meanwhile. */
-    void open(Supplier<Pointer> create) {
-        runAlone(none -> pointer = create.get());
     }
 
     /** The call gets null after close(). */
