@@ -35,16 +35,11 @@ final class Listeners {
             var isTold = new AtomicBoolean();
             tell(listener);
             tell(() -> isTold.set(true));
-            try {
-                overtakeIfBlocked(isTold);
-            } catch (OutOfMemoryError noThread) {
-                // No thread can be started, so the listener cannot overtake. Do not throw, because the caller must
-                // still queue its other listeners for the reserved thread.
-            }
+            overtakeIfBlocked(isTold);
         }
 
         private void overtakeIfBlocked(AtomicBoolean isTold) {
-            CompletableFuture.delayedExecutor(BLOCKED_NANOS / 10, TimeUnit.NANOSECONDS, Runnable::run).execute(() -> {
+            checkLater(BLOCKED_NANOS / 10, () -> {
                 if (isTold.get())
                     return;
                 if (System.nanoTime() - lastStart < BLOCKED_NANOS)
@@ -120,7 +115,7 @@ final class Listeners {
         try {
             CompletableFuture.delayedExecutor(delayNanos, TimeUnit.NANOSECONDS, Runnable::run).execute(check);
         } catch (OutOfMemoryError noThread) {
-            // Skip the check. Failing here would keep the listener itself from running.
+            // Skip the check. Do not throw, because the caller must still queue its listeners for the reserved thread.
         }
     }
 
