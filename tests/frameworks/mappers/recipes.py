@@ -1,4 +1,4 @@
-"""The recipes of stores.md for mappers in Node.js and Go, each beside a model without the fence's fields."""
+"""The recipes for mappers in Node.js, Go and Java, each beside a model without the fence's fields."""
 import pathlib
 import re
 import shutil
@@ -9,7 +9,8 @@ import unittest
 from fence.stores import store_dynamodb, store_mongodb, texts
 from fence.stores.suite import invoices
 from frameworks.go.building import go
-from frameworks.installing import node_modules
+from frameworks.installing import installed, node_modules
+from frameworks.java.maven import DEPENDENCY_PLUGIN, FRUGAL, MAVEN, build
 
 HERE = pathlib.Path(__file__).resolve().parent
 OLD, NEW = 2 ** 53 - 2, 2 ** 53 - 1
@@ -26,6 +27,21 @@ import ("context"; "fmt"
     "go.mongodb.org/mongo-driver/v2/bson"; "go.mongodb.org/mongo-driver/v2/mongo"
     "go.mongodb.org/mongo-driver/v2/mongo/options")
 """
+JAVA = """%s
+public class Recipe {
+%s
+    static void afterClaim() {
+        System.out.println("claimed");
+        new java.util.Scanner(System.in).nextLine();
+    }
+
+    public static void main(String[] arguments) {
+        String address = arguments[0], id = arguments[1];
+        long token = Long.parseLong(arguments[2]);
+        %s
+    }
+}
+"""
 go_programs = {}
 
 
@@ -41,6 +57,14 @@ def go_program(declares_fields):
         go(directory, "build", "-ldflags=-s", "-o", "program")
         go_programs[declares_fields] = directory / "program"
     return go_programs[declares_fields]
+
+
+def class_path():
+    def install(directory):
+        shutil.copy(HERE / "pom.xml", directory)
+        build(*MAVEN, f"{DEPENDENCY_PLUGIN}:build-classpath", "-Dmdep.outputFile=jars", cwd=directory)
+
+    return (installed("java-mappers", [HERE / "pom.xml"], install) / "jars").read_text()
 
 
 class Cases:
@@ -120,6 +144,18 @@ class InGo:
         return go_program(declares_fields), self.store
 
 
+class InJava:
+    def command(self, declares_fields):
+        (code,) = texts.examples(self.heading, "java", "examples/java/mappers.md")
+        code = re.sub(r"    (invoice\.(state = |setPaid))", r"afterClaim(); \1", code)
+        if not declares_fields:
+            code = re.sub(r".*(@Field|[fF]encelockToken).*", "", code)
+        source = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "Recipe.java")
+        source.write_text(JAVA % (self.imports, code, self.main))
+        build("javac", *(f"-J{option}" for option in FRUGAL), "-cp", class_path(), source)
+        return "java", *FRUGAL, "-cp", f"{source.parent}:{class_path()}", "Recipe"
+
+
 class Mongoose(InNode, MongoDB, unittest.TestCase):
     connect = 'const mongoose = require("mongoose"); mongoose.connect(address);'
 
@@ -136,6 +172,30 @@ class GoMongoDB(InGo, MongoDB, unittest.TestCase):
 
 class GoDynamoDB(InGo, DynamoDB, unittest.TestCase):
     pass
+
+
+class SpringData(InJava, MongoDB, unittest.TestCase):
+    heading = "Spring Data MongoDB"
+    imports = """import static org.springframework.data.mongodb.core.query.Criteria.where;
+        import static org.springframework.data.mongodb.core.query.Query.query;
+        import com.mongodb.client.MongoClients;
+        import org.springframework.data.annotation.Id; import org.springframework.data.mongodb.core.*;
+        import org.springframework.data.mongodb.core.mapping.*;
+        import org.springframework.data.mongodb.core.query.Update;"""
+    main = """try (var client = MongoClients.create(address + "?w=majority")) {
+        pay(new MongoTemplate(client, "payouts"), id, token); }"""
+
+
+class EnhancedClient(InJava, DynamoDB, unittest.TestCase):
+    heading = "DynamoDB's enhanced client"
+    imports = """import java.util.Map; import software.amazon.awssdk.auth.credentials.AwsBasicCredentials;
+        import software.amazon.awssdk.enhanced.dynamodb.*; import software.amazon.awssdk.regions.Region;
+        import software.amazon.awssdk.enhanced.dynamodb.mapper.annotations.*;
+        import software.amazon.awssdk.services.dynamodb.*; import software.amazon.awssdk.services.dynamodb.model.*;"""
+    main = """try (var client = DynamoDbClient.builder().endpointOverride(java.net.URI.create(address))
+            .region(Region.US_EAST_1).credentialsProvider(() -> AwsBasicCredentials.create("test", "test")).build()) {
+        var enhanced = DynamoDbEnhancedClient.builder().dynamoDbClient(client).build();
+        pay(client, enhanced.table("invoices", TableSchema.fromBean(Invoice.class)), id, token); }"""
 
 
 if __name__ == "__main__":
