@@ -8,8 +8,7 @@ import static dev.fencelock.FencelockLibrary.onDaemonThread;
 import com.sun.jna.Pointer;
 import dev.fencelock.FencelockLibrary.AcquireOptions;
 import dev.fencelock.FencelockLibrary.OnLost;
-import dev.fencelock.FencelockLibrary.OnWaitError;
-import dev.fencelock.FencelockLibrary.OnWaiter;
+import dev.fencelock.FencelockLibrary.OnNotice;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -35,8 +34,8 @@ final class LockRequest {
     private static final Map<Long, LockRequest> requests = new ConcurrentHashMap<>();
     private static final OnLost LOST = onDaemonThread((number, lock, cause, by, reason) -> find(number).ifPresent(
         request -> request.lost(lock, Loss.of(cause, by.getString(0, "UTF-8"), reason.getString(0, "UTF-8")))));
-    private static final OnWaiter WAITER = onDaemonThread((number, lock) -> find(number).ifPresent(LockRequest::awaited));
-    private static final OnWaitError WAIT_FAILED = onDaemonThread((number, error) -> find(number).ifPresent(
+    private static final OnNotice WAITER = onDaemonThread((number, lock) -> find(number).ifPresent(LockRequest::awaited));
+    private static final OnNotice WAIT_FAILED = onDaemonThread((number, error) -> find(number).ifPresent(
         request -> Listeners.warnLater("still waiting for " + request.name + ": "
             + FencelockException.at(error).getMessage())));
 

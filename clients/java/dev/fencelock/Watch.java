@@ -7,8 +7,7 @@ import static dev.fencelock.FencelockLibrary.copy;
 import static dev.fencelock.FencelockLibrary.onDaemonThread;
 
 import dev.fencelock.FencelockLibrary.NativeWatchEvent;
-import dev.fencelock.FencelockLibrary.OnEvent;
-import dev.fencelock.FencelockLibrary.OnLeader;
+import dev.fencelock.FencelockLibrary.OnNotice;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Map;
@@ -25,9 +24,9 @@ public final class Watch<T> implements AutoCloseable {
     private static final int BACKLOG_MAX = 1000;
     private static final Map<Long, Watch<WatchEvent>> watches = new ConcurrentHashMap<>();
     private static final Map<Long, Watch<Leader>> observers = new ConcurrentHashMap<>();
-    private static final OnEvent onEvent = onDaemonThread((number, event) ->
+    private static final OnNotice onEvent = onDaemonThread((number, event) ->
         watches.get(number).add(WatchEvent.of(copy(NativeWatchEvent.class, event))));
-    private static final OnLeader onLeader = onDaemonThread((number, leader) -> observers.get(number).add(Leader.at(leader)));
+    private static final OnNotice onLeader = onDaemonThread((number, leader) -> observers.get(number).add(Leader.at(leader)));
 
     private final Client client;
     private final Call call = new Call();
