@@ -63,6 +63,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'show/losses.c',
     'show/ls.c',
     'show/moment.c',
+    'show/old_copy.c',
     'show/report.c',
     'show/sessions.c',
     'show/status.c',

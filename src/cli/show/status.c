@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/clock.h"
+#include "cli/show/old_copy.h"
 #include "cli/show/report.h"
 
 #define EMPTY_NODES_MAX 8
@@ -195,6 +196,10 @@ static int status(struct cli_common *common, int argc, char **argv)
                   : cli_cluster_status(common, &cluster, &error)) < 0)
         return report_failure(common, &error, is_check);
     verdict = is_local ? NULL : cli_verdict_json(cluster);
+    /* During an outage, a person should not wait for the endpoints that are down. */
+    if (verdict != NULL &&
+        (cli_verdict_exit_code(verdict) == 0 || (is_check && cli_working_leader(cluster) != NULL)))
+        cli_report_old_copy(common, verdict);
     print(common, cluster, verdict);
     warn_of_outdated_pod();
     code = is_check ? cli_verdict_exit_code(verdict) : 0;
