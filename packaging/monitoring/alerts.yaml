@@ -374,7 +374,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Gateways of cluster {{ $labels.job }} each reach a Redis of their own
-          description: Gateways refuse fast locks, and direct clients can hold one twice. `fencelock status` names them.
+          description: New fast locks are refused. `fencelock status` names the gateways.
           verdict: REDIS_NOT_SHARED
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
 

@@ -24,6 +24,8 @@ foreach name, spec : {
     'fast_strict_prefixes': ['strict_prefixes.py', 'redis-server'],
     'fast_sessions': ['restarts.py', 'redis-server', 'Ends'],
     'fast_one_redis': ['restarts.py', 'redis-server', 'OneRedis'],
+    'fast_unshared_redis_long': ['unshared_redis.py', 'redis-server', 'Unshared'],
+    'fast_shared_redis_long': ['unshared_redis.py', 'redis-server', 'Shared'],
     'fast_no_leader': ['restarts.py', 'redis-server', 'NoLeader'],
     'fast_restarts_long': ['restarts.py', 'redis-server', 'RollingRestart'],
     'fast_resumes': ['resumes.py', 'redis-server', 'Messages'],
@@ -53,6 +55,7 @@ test('fast_upgrade', python,
     suite: ['releases', 'long'], protocol: 'exitcode', timeout: 600)
 foreach name, spec : {
     'fast_list_waits_of_releases': ['list_waits.py', 'Releases'],
+    'fast_unshared_redis_of_releases': ['unshared_redis.py', 'Released'],
     'fast_upgrade_of_shards': ['restarts.py', 'UpgradeOfShards'],
 }
     test(name, python,

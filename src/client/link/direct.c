@@ -464,6 +464,13 @@ static void continue_waits(struct fl_cluster *cluster)
     }
 }
 
+/* Each host has its own Redis, which would grant the same locks as the others. Only this answer
+ * says so. An error concerns one gateway, and is no reason to leave Redis. */
+static bool is_redis_unshared(const Fencelock__V1__GetFastTierResponse *answer)
+{
+    return answer->layout != NULL && answer->layout->not_shared;
+}
+
 static void on_fast_tier(struct fl_client_call *call, void *response,
                          const struct fl_error_info *error)
 {
@@ -471,10 +478,15 @@ static void on_fast_tier(struct fl_client_call *call, void *response,
     struct fl_direct *direct = cluster->direct;
     bool is_redis_gone = false;
 
-    if (cluster->service->redis.config.servers != NULL) {
-        if (error == NULL)
+    if (error == NULL && is_redis_unshared(response)) {
+        avoid_servers(direct);
+    } else if (cluster->service->redis.config.servers != NULL) {
+        if (error == NULL) {
             (void)use_servers(cluster, response); /* without memory: as without an answer */
-        direct->renew_at_ms = direct->check.unequal_setting != NULL ? 0 : UINT64_MAX;
+            direct->uses_redis = true;
+        }
+        if (direct->uses_redis)
+            direct->renew_at_ms = direct->check.unequal_setting != NULL ? 0 : UINT64_MAX;
     } else {
         if (error == NULL)
             is_redis_gone = use_answer(cluster, response);
