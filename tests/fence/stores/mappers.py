@@ -1,4 +1,4 @@
-"""The recipes for MongoEngine and PynamoDB in stores.md, each beside a model without the fence's fields."""
+"""The recipes for MongoEngine and PynamoDB, each beside a model without the fence's fields."""
 import re
 import unittest
 from unittest import mock
@@ -15,7 +15,7 @@ from fence.stores.suite import NEW, OLD, invoices, lock
 
 
 def recipe(heading, names, declares_fields):
-    (code,) = texts.examples(heading, "python")
+    (code,) = texts.examples(heading, "python", "examples/python/mappers.md")
     if not declares_fields:
         code = re.sub(r"    fencelock_\w+ = .*\n", "", code)
     exec(code, names := names | {"fencelock": fencelock})

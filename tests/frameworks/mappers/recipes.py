@@ -48,7 +48,8 @@ go_programs = {}
 def go_program(declares_fields):
     if declares_fields not in go_programs:
         directory = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
-        code = "".join(texts.examples(heading, "go")[0] for heading in ("MongoDB's Go driver", "DynamoDB's Go SDK"))
+        code = "".join(texts.examples(heading, "go", "examples/go/mappers.md")[0]
+                       for heading in ("MongoDB's Go driver", "DynamoDB's Go SDK"))
         code = re.sub(r"\t(invoice\.\w+ = )", r"afterClaim(); \1", code)
         shutil.copytree(HERE, directory, dirs_exist_ok=True)
         if not declares_fields:
@@ -132,7 +133,7 @@ class DynamoDB(Cases):
 
 class InNode:
     def command(self, declares_fields):
-        (code,) = texts.examples(type(self).__name__, "js")
+        (code,) = texts.examples(type(self).__name__, "js", "examples/node/mappers.md")
         code = code.replace("  await Invoice.update", "  await afterClaim(); await Invoice.update")
         if not declares_fields:
             code = re.sub(r", fencelock_\w+: Number", "", code)

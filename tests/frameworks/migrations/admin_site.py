@@ -5,7 +5,7 @@ from fence.stores import postgresql_shop as shop, texts
 from frameworks.migrations import case, projects
 from rig import throw_away_node
 
-(RECIPE,) = texts.examples("Django's admin", "python", texts.POSTGRESQL)
+(RECIPE,) = texts.examples("Django's admin", "python", "examples/python/django-views.md")
 PLAIN = "admin.site.register(Account)"
 CLAIMING = """@admin.register(Account)
 class AccountAdmin(admin.ModelAdmin):

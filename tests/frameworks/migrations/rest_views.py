@@ -5,7 +5,7 @@ from fence.stores import postgresql_shop as shop, texts
 from frameworks.migrations import case, projects
 from rig import throw_away_node
 
-(RECIPE,) = texts.examples("Django REST framework", "python", texts.POSTGRESQL)
+(RECIPE,) = texts.examples("Django REST framework", "python", "examples/python/django-views.md")
 LATE_CLAIM = RECIPE.partition("    def update")[0] + """
     def perform_update(self, serializer):
         with client.lock("account/7", wait=30) as lock, fencelock.fenced(connection, lock):
