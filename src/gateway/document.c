@@ -94,15 +94,20 @@ void fl_gateway__document_tick(struct fl_gateway *gateway, uint64_t now_ms)
         fl_team_meter_report(gateway->document.meter, now_ms, gateway->router);
 }
 
-bool fl_gateway__check_document(const struct fl_gateway *gateway, struct fl_outcome *outcome)
+/* A gateway without a document may have missed the first one. */
+bool fl_gateway__knows_all_secrets(const struct fl_gateway *gateway, struct fl_outcome *outcome)
 {
-    if (gateway->document.access == NULL ||
-        fl_loop_now_ms(gateway->loop) < gateway->document.current_until_ms ||
+    if (fl_loop_now_ms(gateway->loop) < gateway->document.current_until_ms ||
         fl_router_is_told_by_leader(gateway->router))
         return true;
     if (fl_gateway__check_leader_heard(gateway, outcome))
         fl_outcome_set(outcome, FL_REASON_NO_LEADER);
     return false;
+}
+
+bool fl_gateway__check_document(const struct fl_gateway *gateway, struct fl_outcome *outcome)
+{
+    return gateway->document.access == NULL || fl_gateway__knows_all_secrets(gateway, outcome);
 }
 
 bool fl_gateway__needs_current_document(const struct fl_caller *caller,

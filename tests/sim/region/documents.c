@@ -28,7 +28,6 @@ struct call {
     uint64_t sent_us;
     uint64_t serial;  /* of the document, or of the reader's secret */
     unsigned variant; /* of the document */
-    bool is_stale_ok;
 };
 
 struct documents {
@@ -73,6 +72,13 @@ static void hang_up(struct call *call, struct process *from)
 
 /* --- The log --- */
 
+/* After the import, the operator sets `rules = cluster`, but forgets some gateways. */
+static void set_cluster_rules(struct region *g)
+{
+    for (unsigned i = 0; i < g->options.gateways; i++)
+        g->gateways[i].has_cluster_rules = timeline_one_in(g->time, 2);
+}
+
 static void follow_log(struct documents *d)
 {
     const struct fl_machine *machine = d->region->truth->machine;
@@ -85,8 +91,10 @@ static void follow_log(struct documents *d)
         return;
     if (!fl_rules_allow_all(fl_machine_rules(machine), FL_STR(RIGHTS_TEAM)))
         timeline_fail(d->region->time, "the administrator has locked itself out");
-    if (d->imported == 0)
+    if (d->imported == 0) {
         d->imported = d->latest = serial;
+        set_cluster_rules(d->region);
+    }
     FL_REQUIRE(serial < SERIALS_MAX);
     for (; d->latest < serial; d->region->world->happened[FAULT_DOCUMENT]++)
         d->serials[++d->latest].since_us = d->region->time->now_us;
@@ -197,13 +205,13 @@ static void check_admission(struct documents *d, const struct call *call)
                       (ull)((call->sent_us - d->serials[call->serial + 2].since_us) / MS));
 }
 
-/* A client gives up after this answer, so a gateway that does not know must give another one. A
- * node that lags judges a stale read by its own rules, as it does without a document. */
-static void check_refusal(struct documents *d, const struct call *call)
+/* A client gives up after this answer, so a gateway that does not know must give another one. */
+static void check_refusal(struct documents *d, const struct call *call,
+                          const struct fl_rpc_status *status)
 {
-    if (call->serial == LASTING_SECRET && !call->is_stale_ok &&
-        was_in_force(d, d->imported + 1, call->sent_us))
-        timeline_fail(d->region->time, "a valid secret was refused for good");
+    if (call->serial == LASTING_SECRET && was_in_force(d, d->imported + 1, call->sent_us))
+        timeline_fail(d->region->time, "a valid secret was refused for good, with %s",
+                      fl_rpc_code_text(status->code));
 }
 
 static void hear_read(void *ctx, struct conn *conn, const void *data, size_t len)
@@ -220,7 +228,7 @@ static void hear_read(void *ctx, struct conn *conn, const void *data, size_t len
         check_admission(call->all, call);
     else if (gateway_host_read_status(bytes + 1, len - 1, &status) &&
              (status.code == FL_RPC_UNAUTHENTICATED || status.code == FL_RPC_PERMISSION_DENIED))
-        check_refusal(call->all, call);
+        check_refusal(call->all, call, &status);
     hang_up(call, &call->all->reader);
 }
 
@@ -235,7 +243,7 @@ static void read_lock(struct documents *d)
         d->read.serial = d->latest - age;
     snprintf(d->authorization, sizeof d->authorization, "Bearer secret-%llu", (ull)d->read.serial);
     request.name = "n0";
-    request.stale_ok = d->read.is_stale_ok = timeline_one_in(d->region->time, 2);
+    request.stale_ok = timeline_one_in(d->region->time, 2);
     send_call(&d->read, &d->reader, hear_read, "/fencelock.v1.LockService/Describe", &request.base);
 }
 

@@ -172,7 +172,7 @@ void gateway_host_start(struct gateway_host *host, const struct fl_gateway_confi
     struct fl_gateway_config complete = *config;
     char why[256];
 
-    complete.waits_for_rules = host->rules_file != NULL;
+    complete.waits_for_rules = host->rules_file != NULL || host->has_cluster_rules;
     host->process.is_up = true;
     host->process.life++;
     gateway_host__loop_init(&host->loop, &host->process);

@@ -36,6 +36,7 @@ struct gateway_host {
     bool chooses_cluster;     /* without a node. Otherwise it stands for one that is restarted */
     uint64_t chosen, reported[RPC_NODES_MAX];
     const struct fl_rules *rules_file; /* that it reads at each start; may be NULL */
+    bool has_cluster_rules;            /* it starts with `rules = cluster` */
     struct fl_loop loop;
     struct fl_gateway *gateway; /* NULL: down */
     struct gateway_host_target targets[RPC_NODES_MAX];

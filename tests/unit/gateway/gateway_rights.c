@@ -402,6 +402,75 @@ TEST_WITH(an_open_cluster_serves_stale_reads_without_a_leader, struct rights *r)
     assert_false(describe_stale(&r->rig)->is_finished);
 }
 
+/* --- Denials that a retry may overcome --- */
+
+static void deny(struct rig *rig, enum fl_request_type type, enum fl_reply_status status)
+{
+    rig_reply(rig, rig_last(rig, type),
+              (struct fl_reply){.status = status, .refusal.text = FL_STR("no rule")});
+}
+
+static void push_open_document(struct rig *rig)
+{
+    struct fl_rules *rules = parse_rules("serial 1\n* all *\nanonymous all *");
+
+    rig_push(rig, 1,
+             &(struct fl_push){.type = FL_PUSH_ACCESS,
+                               .access.serial = 1,
+                               .access.rules = fl_rules_bytes(rules)});
+    fl_rules_free(rules);
+}
+
+TEST_WITH(a_node_with_older_rules_does_not_deny_a_stale_read_for_good, struct rights *r)
+{
+    struct fl_rpc_call *call;
+
+    push_rules(&r->rig, "serial 2\npayments all *");
+    hear_leader(&r->rig);
+    call = describe_stale(&r->rig);
+    deny(&r->rig, FL_REQ_DESCRIBE, FL_REPLY_DENIED);
+    assert_ended(call, FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    call = acquire(&r->rig);
+    deny(&r->rig, FL_REQ_ACQUIRE, FL_REPLY_DENIED);
+    assert_ended(call, FL_RPC_PERMISSION_DENIED, "PERMISSION_DENIED");
+}
+
+TEST_WITH(a_call_whose_secret_was_ignored_is_not_denied_for_good, struct rights *r)
+{
+    struct rig *rig = &r->rig;
+    struct fl_rpc_call *call;
+
+    rig_restart(rig, &config);
+    call = describe_stale(rig);
+    deny(rig, FL_REQ_DESCRIBE, FL_REPLY_UNAUTHENTICATED);
+    assert_ended(call, FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    hear_leader(rig);
+    call = acquire(rig);
+    push_rules(rig, "serial 1\npayments all *");
+    deny(rig, FL_REQ_ACQUIRE, FL_REPLY_UNAUTHENTICATED);
+    assert_ended(call, FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    assert_ended(acquire(rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_UNKNOWN");
+}
+
+/* The log may have a document with this secret. */
+TEST_WITH(the_rules_of_a_snapshot_make_no_secret_unknown, struct rights *r)
+{
+    rig_authorization = "Bearer a-new-secret";
+    push_rules(&r->rig, "serial 1\npayments all *");
+    assert_ended(acquire(&r->rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    hear_leader(&r->rig);
+    assert_ended(acquire(&r->rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_UNKNOWN");
+}
+
+/* The leader would refuse the session to an anonymous client. */
+TEST_WITH(the_open_document_of_a_snapshot_drops_no_secret, struct rights *r)
+{
+    push_open_document(&r->rig);
+    assert_ended(resume(&r->rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    hear_leader(&r->rig);
+    assert_false(resume(&r->rig)->is_finished);
+}
+
 /* --- The fast tier on Redis, which is not asked in these stories --- */
 
 static struct fl_rpc_call *acquire_fast(struct rig *rig, const char *name)
