@@ -45,6 +45,12 @@ int fl_exposure_check(const struct fl_options *o, char *why)
     return port == NULL ? FL_OK : refuse_port(o, port, "TLS", "`fencelock setup`", why);
 }
 
+bool fl_exposure_faces_strangers(const struct fl_options *running, const struct fl_options *next)
+{
+    return (is_exposed(running->listen) || is_exposed(running->http_listen)) &&
+           running->tls_client_certs != FL_TLS_REQUIRED_CLIENT_CERT && !next->trusted_network;
+}
+
 int fl_exposure_check_reload(const struct fl_options *running, const struct fl_options *next,
                              char *why)
 {

@@ -13,5 +13,8 @@ int fl_exposure_check(const struct fl_options *options, char *why);
  * now and after its next start. */
 int fl_exposure_check_reload(const struct fl_options *running, const struct fl_options *next,
                              char *why);
+/* Whether only the access rules keep strangers out of a process that started with `running`, and
+ * has now loaded `next`. */
+bool fl_exposure_faces_strangers(const struct fl_options *running, const struct fl_options *next);
 
 #endif

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/log.h"
+#include "daemon/exposure.h"
 #include "daemon/process_state.h"
 
 struct fl_rates_config fl_process__rates_of(const struct fl_options *o)
@@ -25,6 +26,8 @@ void fl_process__gateway_configure(struct gateway_thread *thread, struct fl_sett
     fl_gateway_set_strict_prefixes(thread->gateway, fl_str_from(settings->options.strict_prefixes));
     fl_gateway_set_credentials(thread->gateway, settings->credentials);
     fl_gateway_offer_rules(thread->gateway, settings->rules);
+    fl_gateway_set_faces_strangers(
+        thread->gateway, fl_exposure_faces_strangers(thread->options, &settings->options));
     if (settings->options.has_cluster_rules)
         fl_gateway_await_rules(thread->gateway);
     if (thread->site != NULL)

@@ -109,6 +109,36 @@ static bool refuse_operator(struct fl_outcome *outcome)
     return false;
 }
 
+void fl_gateway_set_faces_strangers(struct fl_gateway *gateway, bool faces_strangers)
+{
+    gateway->faces_strangers = faces_strangers;
+}
+
+bool fl_gateway__refuses_anonymous(const struct fl_gateway *gateway)
+{
+    const struct fl_rules *file = gateway->offer.rules;
+
+    return gateway->faces_strangers && gateway->document.access != NULL &&
+           fl_rules_allow_all(gateway->rules, FL_STR("")) &&
+           !(file != NULL && fl_rules_allow_all(file, FL_STR("")));
+}
+
+bool fl_gateway__check_stranger(const struct fl_gateway *gateway, const struct fl_caller *caller,
+                                struct fl_outcome *outcome)
+{
+    if (caller->identity.len != 0 || !fl_gateway__refuses_anonymous(gateway))
+        return true;
+    if (fl_gateway__check_document(gateway, outcome)) /* or a later one may admit the caller */
+        fl_outcome_set_text(
+            outcome, FL_REASON_CREDENTIAL_MISSING,
+            "authentication required: the rule \"anonymous all *\" in the access document counts "
+            "only with trusted_network, because this process is open to the network. Send a team's "
+            "secret or a client certificate. To add a team, run `fencelock team add NAME --config "
+            "FILE` on a node. Or, if only trusted machines can reach the cluster, set "
+            "trusted_network = yes");
+    return false;
+}
+
 bool fl_gateway__check_credential(const struct fl_gateway *gateway, const struct fl_caller *caller,
                                   enum fl_request_type type, struct fl_outcome *outcome)
 {
@@ -118,7 +148,8 @@ bool fl_gateway__check_credential(const struct fl_gateway *gateway, const struct
 
     if (fl_is_operator(caller->identity))
         return fl_call_has(type, FL_CALL_ON_ACCESS) || refuse_operator(outcome);
-    if (!keeps && !fl_gateway__check_ready(gateway, outcome))
+    if (!keeps && !(fl_gateway__check_ready(gateway, outcome) &&
+                    fl_gateway__check_stranger(gateway, caller, outcome)))
         return false;
     if (!caller->has_credential || fl_gateway__ignores_credentials(gateway))
         return true;

@@ -382,22 +382,6 @@ static struct kube_step refuse_without_document(const struct kube_state *s)
                    s->cluster_id);
 }
 
-/* Returns whether the change would make an open cluster look secured (KP12). */
-static bool adopts_open_document(const struct kube_state *s)
-{
-    return s->wants_document && s->is_open_to_all && !s->is_restoring &&
-           those(s, runs_without_document) != 0;
-}
-
-static struct kube_step refuse_open_document(void)
-{
-    return step_of(KUBE_REFUSE, 0,
-                   "\"access: cluster\" would not keep strangers out, because the access document "
-                   "lets anonymous clients do everything. Keep your earlier values until you have "
-                   "added your teams and removed the rules for * and anonymous, as in \"Secure the "
-                   "cluster\" on the Kubernetes page of the manual" UNCHANGED);
-}
-
 static struct kube_step refuse_without_rights(const struct kube_state *s)
 {
     return step_of(KUBE_REFUSE, 0,
@@ -495,8 +479,6 @@ struct kube_step kube_plan_before(const struct kube_state *s)
         return refuse_less_security(s);
     if (lacks_document(s))
         return refuse_without_document(s);
-    if (adopts_open_document(s))
-        return refuse_open_document();
     if (switches_to_untrusted_ca(s))
         return refuse_untrusted_ca(s);
     /* The remaining checks protect the majority, which a restore gives up anyway. */
@@ -748,8 +730,6 @@ struct kube_step kube_plan_after(const struct kube_state *s)
         return refuse_new_ca(s);
     if (lacks_document(s))
         return refuse_without_document(s);
-    if (adopts_open_document(s))
-        return refuse_open_document();
     if (those(s, switches_tls) != 0)
         return step_of(KUBE_RESTART, those(s, switches_tls),
                        "nodes with and without TLS cannot work together, so all nodes restart at "

@@ -23,7 +23,7 @@
  * KP11 A working voter restarts only when the clients of the previous restart have had time to
  *      reconnect. Their handshakes may still be queued at this voter.
  * KP12 The chart creates an access document only for a cluster that it has formed for one. Any
- *      other cluster gets `rules = cluster` only once it has a document that restricts strangers.
+ *      other cluster gets `rules = cluster` only once it has a document.
  * KP13 Only a new release gets the chart's own CA, and nothing replaces that CA. Serving nodes
  *      switch between its Secret and another only if they accept the new Secret's certificate. */
 #ifndef FL_CLI_KUBERNETES_KUBE_PLAN_H
@@ -115,7 +115,6 @@ struct kube_state {
         KUBE_DOCUMENT_PENDING, /* The same, but a Job has formed the cluster to have one. */
         KUBE_HAS_DOCUMENT,
     } document;
-    bool is_open_to_all; /* The cluster reports that anonymous clients may do everything. */
     enum {
         KUBE_NO_LEADER,      /* There is no leader, or the Job cannot reach it. */
         KUBE_MEMBERS_HIDDEN, /* The Job lacks the right or the credentials to list the members. */

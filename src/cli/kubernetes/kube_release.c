@@ -391,14 +391,6 @@ static bool awaits_document(const struct kube_state *s)
     return false;
 }
 
-static bool has_problem(const struct fl_verdict *verdict, const char *kind)
-{
-    for (size_t i = 0; verdict != NULL && i < verdict->n_problems; i++)
-        if (strcmp(verdict->problems[i].kind, kind) == 0)
-            return true;
-    return false;
-}
-
 static void ask_for_members(struct kube_release *r, const char *ip)
 {
     struct fl_cluster_status *status = NULL;
@@ -417,7 +409,6 @@ static void ask_for_members(struct kube_release *r, const char *ip)
             s->members = KUBE_MEMBERS_HIDDEN;
         return;
     }
-    s->is_open_to_all = has_problem(fl_cluster_verdict(status), "NO_RULES");
     leader = cli_working_leader(status);
     if (leader != NULL) {
         s->members = KUBE_MEMBERS_KNOWN;

@@ -126,6 +126,62 @@ class Package(Case):
         self.assert_trusted_network_opens(PACKAGED.replace("127.0.0.1:3364", "*:3364"), EVERYTHING)
 
 
+class OpenDocument(Case):
+    """The access document has the rule "anonymous all *"."""
+    SECURED = PACKAGED.replace("127.0.0.1:3364", "*:3364") + TLS
+
+    def cli(self, *words, **variables):
+        return self.on(STRANGER, TOOL, *words, ENDPOINTS=ADDRESS, CA="certs/ca.crt", **variables)
+
+    def start_and_import(self, config, **variables):
+        node = self.spawn(config).await_ready()
+        self.form()
+        wait_for(lambda: self.cli("status", "--check", **variables).returncode == 0, "the start")
+        done = self.cli("access", "import", **variables)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        node.await_log("using the access document")
+        return node
+
+    def test_the_import_of_an_open_cluster_admits_strangers_only_on_a_trusted_network(self):
+        node = self.start_and_import(self.SECURED + "trusted_network = yes\n")
+        self.assertEqual(self.open_ports(), EVERYTHING - {"peer port"})
+        replace_file(f"{self.dir}/rules", "serial 1", "ops all *")
+        for rules in RULES, "rules = rules\n":
+            self.configure(self.SECURED + rules)
+            node.send_signal(signal.SIGHUP)
+            wait_for(lambda: self.cli("sessions").returncode == 77, "the reload")
+            self.assertEqual(self.open_ports(), set())
+            self.assertRegex(self.cli("run", "job", "--", "true").stderr, "anonymous all.*team add.*trusted_network")
+            self.configure(self.SECURED + rules + "trusted_network = yes\n")
+            node.send_signal(signal.SIGHUP)
+            wait_for(lambda: self.cli("sessions").returncode == 0, "the reload")
+
+    def test_a_restarted_node_is_closed_and_the_printed_remedy_admits_a_team(self):
+        node = self.start_and_import(self.SECURED + "trusted_network = yes\n")
+        node.terminate()
+        node.wait(60)
+        self.spawn(self.SECURED + RULES).await_ready()
+        wait_for(lambda: self.cli("sessions").returncode == 77, "the start")
+        self.assertEqual(self.open_ports(), set())
+        secret = self.on(NODE, TOOL, "team", "add", "ops", "--admin", "--config=conf").stdout.strip()
+        wait_for(lambda: self.cli("run", "job", "--", "true", CREDENTIAL=secret).returncode == 0, "the new team")
+        self.assertEqual(self.open_ports(), set())
+
+    def test_a_file_that_admits_everybody_on_purpose_does_so_before_and_after_the_import(self):
+        replace_file(f"{self.dir}/rules", "serial 1", "* all *", "anonymous all *")
+        self.start_and_import(self.SECURED + "rules = rules\n")
+        self.assertEqual(self.open_ports(), EVERYTHING - {"peer port"})
+
+    def test_fewer_rights_for_anonymous_clients_need_no_trusted_network(self):
+        node = self.start_and_import(self.SECURED + "trusted_network = yes\n")
+        replace_file(f"{self.dir}/document", "serial 2", "ops all *", "anonymous read *")
+        self.assertEqual(self.on(NODE, TOOL, "access", "apply", "document", "--config=conf").returncode, 0)
+        node.terminate()
+        node.wait(60)
+        self.spawn(self.SECURED + RULES).await_ready()
+        wait_for(lambda: self.cli("describe", "job").stdout.startswith("free"), "the right to read")
+
+
 class Image(Case):
     variables, arguments = IMAGE, IMAGE_ARGUMENTS
 

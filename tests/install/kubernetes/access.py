@@ -277,7 +277,6 @@ class ExistingRelease(Defaults):
         self.refuse("would lock out the clients.*set config.trusted_network")
         self.change(lambda: self.upgrade(config=TRUSTED), restarts=(1, 2, 3))
         self.of_page("access import")
-        self.refuse("lets anonymous clients do everything", config={})
         self.of_page("team add fencelock")
         self.add_team()
         self.holder.communicate()

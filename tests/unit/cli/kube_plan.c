@@ -566,24 +566,6 @@ TEST(an_existing_cluster_gets_cluster_rules_only_after_the_import)
     expect(kube_plan_after(&s), KUBE_EVICT, KUBE_BIT(2));
 }
 
-TEST(cluster_rules_are_not_turned_on_while_the_document_admits_everybody)
-{
-    struct kube_state s = outdated(3);
-
-    s.document = KUBE_HAS_DOCUMENT;
-    s.is_open_to_all = true;
-    expect(kube_plan_before(&s), KUBE_DONE, 0);
-    s.wants_rules = s.wants_document = true;
-    assert_non_null(strstr(kube_plan_before(&s).text, "lets anonymous clients do everything"));
-    expect(kube_plan_after(&s), KUBE_REFUSE, 0);
-    s.is_restoring = true;
-    expect(kube_plan_before(&s), KUBE_DONE, 0);
-    s = with_cluster_rules(); /* an administrator has opened it later */
-    s.document = KUBE_HAS_DOCUMENT;
-    s.is_open_to_all = true;
-    expect(kube_plan_before(&s), KUBE_DONE, 0);
-}
-
 TEST(only_a_cluster_that_was_formed_for_a_document_gets_one)
 {
     struct kube_state s = with_cluster_rules();

@@ -471,6 +471,52 @@ TEST_WITH(the_open_document_of_a_snapshot_drops_no_secret, struct rights *r)
     assert_false(resume(&r->rig)->is_finished);
 }
 
+/* --- A document that allows everybody everything --- */
+
+static struct fl_rpc_call *release_by_token(struct rig *rig)
+{
+    Fencelock__V1__ReleaseRequest message = FENCELOCK__V1__RELEASE_REQUEST__INIT;
+    struct fl_rpc_call *call = call_open(rig, "/fencelock.v1.LockService/Release");
+
+    message.name = (char *)"payout/1";
+    message.token = 7;
+    call_send(call, &message.base);
+    return call;
+}
+
+static bool is_finished(void *ctx)
+{
+    return ((const struct fl_rpc_call *)ctx)->is_finished;
+}
+
+TEST_WITH(among_strangers_an_open_document_only_lets_holders_keep_their_locks, struct rights *r)
+{
+    Fencelock__V1__WatchRequest message = FENCELOCK__V1__WATCH_REQUEST__INIT;
+    struct fl_rpc_call *stream, *watch;
+    struct rig *rig = &r->rig;
+
+    rig_authorization = NULL;
+    push_open_document(rig);
+    hear_leader(rig);
+    stream = resume(rig);
+    watch = call_open(rig, "/fencelock.v1.LockService/Watch");
+    message.name = (char *)"payout/1";
+    call_send(watch, &message.base);
+    assert_false(watch->is_finished);
+    assert_false(release_by_token(rig)->is_finished);
+
+    fl_gateway_set_faces_strangers(rig->gateway, true);
+    assert_ended(acquire(rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_MISSING");
+    assert_ended(release_by_token(rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_MISSING");
+    rig_wait(rig, is_finished, watch);
+    assert_ended(watch, FL_RPC_UNAUTHENTICATED, "CREDENTIAL_MISSING");
+    assert_false(stream->is_finished);
+    assert_false(resume(rig)->is_finished);
+    assert_false(release(rig)->is_finished);
+    rig_certificate = "payments";
+    assert_false(acquire(rig)->is_finished);
+}
+
 /* --- The fast tier on Redis, which is not asked in these stories --- */
 
 static struct fl_rpc_call *acquire_fast(struct rig *rig, const char *name)
@@ -483,11 +529,6 @@ static struct fl_rpc_call *acquire_fast(struct rig *rig, const char *name)
     message.tier = FENCELOCK__V1__TIER__FAST;
     call_send(call, &message.base);
     return call;
-}
-
-static bool is_finished(void *ctx)
-{
-    return ((const struct fl_rpc_call *)ctx)->is_finished;
 }
 
 static bool has_request(void *ctx)
