@@ -183,6 +183,10 @@ struct cli_column {
     const char *head, *key;
 };
 
+/* Marks a row whose time of holding or waiting may omit an outage. A table then says "at least".
+ * Returns `row`. */
+json_t *cli_mark_longer(json_t *row, bool may_be_longer);
+
 /* Prints an array of objects, one per row. The key decides the format of a cell: "_ms" is a
  * duration,
  * "_bytes" are MiB, "holders" shows "permits_taken" and "limit" too, a list of numbers is ranges,

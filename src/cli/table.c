@@ -36,6 +36,19 @@ static bool ends_with(const char *key, const char *end)
     return strlen(key) > strlen(end) && strcmp(key + strlen(key) - strlen(end), end) == 0;
 }
 
+json_t *cli_mark_longer(json_t *row, bool may_be_longer)
+{
+    if (may_be_longer)
+        json_object_set_new(row, "may_be_longer", json_true());
+    return row;
+}
+
+static bool is_lower_bound(const json_t *row, const char *key)
+{
+    return json_is_true(json_object_get(row, "may_be_longer")) &&
+           (strcmp(key, "for_ms") == 0 || ends_with(key, "_for_ms"));
+}
+
 static void format_number(const json_t *row, const char *key, json_int_t number, char *out)
 {
     json_int_t limit = json_integer_value(json_object_get(row, "limit"));
@@ -43,7 +56,8 @@ static void format_number(const json_t *row, const char *key, json_int_t number,
     char duration[32];
 
     if (ends_with(key, "_ms"))
-        snprintf(out, CELL_BYTES_MAX, "%s", cli_format_duration((uint64_t)number, duration));
+        snprintf(out, CELL_BYTES_MAX, "%s%s", is_lower_bound(row, key) ? "at least " : "",
+                 cli_format_duration((uint64_t)number, duration));
     else if (ends_with(key, "_bytes"))
         snprintf(out, CELL_BYTES_MAX, "%.1f MiB", (double)number / (1 << 20));
     else if (strcmp(key, "holders") == 0 && taken > number)

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <fencelock/inspect.h>
+
 #include "base/clock.h"
 #include "cli/pool.h"
 
@@ -73,7 +75,8 @@ static void print_holders(FILE *to, const struct fl_description *d)
     const struct fl_holder *oldest = &d->holders[0];
     char time[32];
 
-    fprintf(to, "held by %s for %s", oldest->client[0] != '\0' ? oldest->client : "a client",
+    fprintf(to, "held by %s for %s%s", oldest->client[0] != '\0' ? oldest->client : "a client",
+            fl_description_holder_may_be_longer(d, 0) ? "at least " : "",
             cli_format_duration(oldest->held_for_ms, time));
     if (oldest->kind == FL_HOLD_LEASE)
         fprintf(to, ", as a lease with %s left", cli_format_duration(oldest->lease_left_ms, time));

@@ -37,11 +37,12 @@ static uint64_t longest_wait_ms(const struct fl_claim_listing *waits, size_t fir
 static json_t *contended_json(const struct fl_claim_item *first, uint64_t wait_ms)
 {
     bool is_held = first->token != 0;
+    json_t *row = json_pack("{s:s, s:I, s:s, s:I, s:I, s:I}", "name", first->name, "waiters",
+                            (json_int_t)first->waiters, "client", is_held ? first->client : "",
+                            "held_for_ms", (json_int_t)(is_held ? first->for_ms : 0), "token",
+                            (json_int_t)first->token, "longest_wait_ms", (json_int_t)wait_ms);
 
-    return json_pack("{s:s, s:I, s:s, s:I, s:I, s:I}", "name", first->name, "waiters",
-                     (json_int_t)first->waiters, "client", is_held ? first->client : "",
-                     "held_for_ms", (json_int_t)(is_held ? first->for_ms : 0), "token",
-                     (json_int_t)first->token, "longest_wait_ms", (json_int_t)wait_ms);
+    return cli_mark_longer(row, is_held && first->may_be_longer);
 }
 
 /* Fetches the true number of waiters for a lock with a very long queue. The listing of waits

@@ -43,7 +43,7 @@ static json_t *item_json(const struct fl_list_item *item)
         json_object_set_new(json, "blockers", json_integer(item->blockers));
     if (item->value[0] != '\0')
         json_object_set_new(json, "value", json_string(item->value));
-    return json;
+    return cli_mark_longer(json, item->may_be_longer);
 }
 
 static json_t *row_new(const void *names, size_t i)

@@ -95,10 +95,12 @@ int cli_verdict_exit_code(const json_t *verdict)
 
 json_t *cli_claim_json(const struct fl_claim_item *item)
 {
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:I}", "name", item->name, "state",
-                     item->state, "client", item->client, "session_id", item->session_id, "mode",
-                     item->mode, "token", (json_int_t)item->token, "for_ms",
-                     (json_int_t)item->for_ms, "waiters", (json_int_t)item->waiters);
+    json_t *row = json_pack("{s:s, s:s, s:s, s:s, s:s, s:I, s:I, s:I}", "name", item->name, "state",
+                            item->state, "client", item->client, "session_id", item->session_id,
+                            "mode", item->mode, "token", (json_int_t)item->token, "for_ms",
+                            (json_int_t)item->for_ms, "waiters", (json_int_t)item->waiters);
+
+    return cli_mark_longer(row, item->may_be_longer);
 }
 
 json_int_t cli_number_of(const json_t *object, const char *key)

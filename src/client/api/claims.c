@@ -52,6 +52,7 @@ static void *holds_from(void *message)
                                    .mode = item->mode,
                                    .token = item->token,
                                    .for_ms = item->for_ms,
+                                   .may_be_longer = item->may_be_longer,
                                    .waiters = item->waiters};
     }
     listing->next_page = response->next_page_token;
@@ -98,6 +99,7 @@ static void add_name(struct fl_claim_listing *listing,
                                    .mode = request->mode,
                                    .token = request->token,
                                    .for_ms = request->for_ms,
+                                   .may_be_longer = request->may_be_longer,
                                    .waiters = (uint32_t)name->n_waiters};
     }
 }

@@ -205,6 +205,25 @@ class StuckJobs(Case):
         self.bed.tool("run", "b", "--", "true")
         self.assertNotIn("may_be_longer", self.bed.json("history", "b")["holds"][0])
 
+    def test_a_time_that_omits_an_outage_says_at_least(self):
+        def rows(*command):
+            return [line for line in self.bed.tool(*command).stdout.splitlines() if "at least" in line]
+        self.start(1)
+        self.hold("early", "a")
+        self.queue(self.hold("waiter"), "a")
+        wait_for(lambda: self.bed.json("describe", "a")["waiters"], "the wait")
+        counts = {("describe", "a"): 2, ("ls",): 1, ("holds",): 1, ("waits",): 2, ("top", "--iterations=1"): 1}
+        self.assertEqual([row for command in counts for row in rows(*command)], [])
+        self.bed.kill(1)
+        self.bed.start(1)
+        self.bed.leader()
+        self.stub = self.bed.lock(1)
+        wait_for(lambda: self.bed.tool("run", "b", "--", "true", check=False).returncode == 0, "the restart")
+        self.hold("late", "b")
+        self.assertEqual({command: len(rows(*command)) for command in counts}, counts)
+        self.assertTrue(self.bed.json("describe", "a")["holders"][0]["may_be_longer"])
+        self.assertNotIn("may_be_longer", self.bed.json("describe", "b")["holders"][0])
+
     def test_a_session_that_waits_behind_its_own_hold_is_marked(self):
         def marks():
             return {r["client"]: r["waits_for_itself"] for r in self.bed.json("waits")["requests"]
