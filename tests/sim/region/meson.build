@@ -80,7 +80,8 @@ test('fencelock_sim_bugs', fencelock_sim, args: ['--bugs'], depends: bug_finders
 # Those of operators, zones and fast locks that no story has, and that the first seeds find.
 foreach prefix : ['INIT_', 'RESTORE_JUMPS_BY_AGE', 'RESTORE_DOES_NOT_WAIT', 'CLIENT_TRUSTS_ADDRESS', 'FAILOVER_ONE_AT_A_TIME',
         'GATEWAY_FAST_OUTLIVES_SESSION', 'GATEWAY_FAST_KEY_TOO_SHORT', 'LOSS_', 'MEMBER_COPY_', 'DOCUMENT_']
-    test('fencelock_sim_' + prefix.to_lower().strip('_'), fencelock_sim, args: ['--bugs', prefix], suite: 'bugs', timeout: 600)
+    test('fencelock_sim_' + prefix.to_lower().strip('_'), fencelock_sim, args: ['--bugs', prefix], suite: 'bugs', timeout: 600,
+        depends: prefix == 'DOCUMENT_' ? [unit_programs['gateway_rights_bugs']] : [])
 endforeach
 
 # The same seed gives the same history: twice, and in a build without optimization.

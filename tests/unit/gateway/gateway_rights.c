@@ -471,6 +471,16 @@ TEST_WITH(the_open_document_of_a_snapshot_drops_no_secret, struct rights *r)
     assert_false(resume(&r->rig)->is_finished);
 }
 
+/* A later document may have removed the caller's right. */
+TEST_WITH(a_document_allows_no_stale_read_without_a_leader, struct rights *r)
+{
+    push_open_document(&r->rig);
+    hear_leader(&r->rig);
+    assert_false(describe_stale(&r->rig)->is_finished);
+    rig_push_leader(&r->rig, 1, 0, 6);
+    assert_ended(describe_stale(&r->rig), FL_RPC_UNAVAILABLE, "NO_LEADER");
+}
+
 /* --- A document that allows everybody everything --- */
 
 static struct fl_rpc_call *release_by_token(struct rig *rig)
@@ -653,4 +663,4 @@ TEST_WITH(refusals_are_logged_at_a_limited_rate, struct rights *r)
 }
 
 SEEDED_BUGS(FL_BUG_GATEWAY_CREDENTIALS_LAST, FL_BUG_GATEWAY_FAST_FOR_ALL,
-            FL_BUG_GATEWAY_OPEN_BEFORE_RULES)
+            FL_BUG_GATEWAY_OPEN_BEFORE_RULES, FL_BUG_DOCUMENT_STAYS_CURRENT)
