@@ -107,8 +107,11 @@ func blamesEndpoint(err fault.Error) bool {
 }
 
 func (l *Link) exchange(ctx context.Context, method string, request any, receive func([]byte) error) error {
-	body, isStream := request.(io.Reader)
-	if !isStream {
+	var body io.Reader
+	if outbox, isStream := request.(*Outbox); isStream {
+		body = outbox
+		l.outbox.Store(outbox)
+	} else {
 		body = bytes.NewReader(frame(nil, request))
 	}
 	response, err := l.post(ctx, pathOf(method), l.header(method), body)

@@ -12,10 +12,10 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// net/http does not say when it waits for the socket or for the HTTP/2 window, so a slow write looks the same as a
-// full socket. But neither can fill up while the gateway keeps up with the stream, and its answers show whether it does.
+// net/http does not say when it waits for the HTTP/2 window, so a slow write looks the same as a full window. But the
+// window cannot fill up while the gateway keeps up with the stream, and its answers show whether it does.
 const (
-	// backlogMin is the number of bytes without an answer from which the socket may be full. It is half of the window
+	// backlogMin is the number of bytes without an answer from which the window may be full. It is half of the window
 	// that a gateway offers when it has read everything.
 	backlogMin = 16 << 10
 	// writePatience is how long a write can take below that backlog. It exceeds a pause of a container with a CPU limit.
@@ -39,6 +39,7 @@ type Outbox struct {
 	taken        int       // the number of bytes that net/http has read
 	answeredAt   int       // the value of taken when the gateway last sent a message
 	writingSince time.Time // when net/http last took bytes, or zero if it has written them
+	fullSockets  int       // the number of the link's sockets at which a write is waiting
 	waiters      []waiter  // in the order of their positions
 }
 
@@ -61,6 +62,15 @@ func (o *Outbox) NoteAnswer() {
 	o.answeredAt = o.taken
 }
 
+// addFullSockets records that a socket has filled up, or with -1 that it has taken its data.
+func (o *Outbox) addFullSockets(n int) {
+	o.changed.L.Lock()
+	defer o.changed.L.Unlock()
+	if o.fullSockets += n; n > 0 {
+		o.wakeUpTo(math.MaxInt)
+	}
+}
+
 // Finish half-closes the stream after the queued messages.
 func (o *Outbox) Finish() { o.change(func() { o.end = io.EOF }) }
 
@@ -74,7 +84,7 @@ func (o *Outbox) Close() error {
 }
 
 // Flush returns a function that waits until the messages queued so far are written to the socket. That function returns
-// early if the stream has ended, or if the socket is full.
+// early if the stream has ended, or if the socket or the window is full.
 func (o *Outbox) Flush() (wait func()) {
 	o.changed.L.Lock()
 	defer o.changed.L.Unlock()
@@ -85,7 +95,7 @@ func (o *Outbox) Flush() (wait func()) {
 	if isWriting {
 		patience -= time.Since(o.writingSince)
 	}
-	if o.end != nil || patience <= 0 || !isWriting && len(o.unread) == 0 {
+	if o.end != nil || o.fullSockets > 0 || patience <= 0 || !isWriting && len(o.unread) == 0 {
 		return func() {}
 	}
 	written := make(chan struct{})

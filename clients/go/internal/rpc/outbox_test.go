@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"net"
 	"testing"
 	"time"
 
@@ -30,6 +31,39 @@ func TestAFlushDoesNotWaitForAFullSocketOrAnEndedStream(t *testing.T) {
 		if outbox.Flush(); len(outbox.waiters) != 0 {
 			t.Fatal(outbox.waiters)
 		}
+	}
+}
+
+func TestAFlushDoesNotWaitForASocketThatOtherCallsHaveFilled(t *testing.T) {
+	if !seesFullSockets {
+		t.Skip("this system does not report a full socket")
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0") // It reads nothing.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	socket, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	link, outbox := new(Link), NewOutbox()
+	link.outbox.Store(outbox)
+	outbox.Send(wire.Empty{})
+	outbox.Flush()
+	woken, hasWritten := outbox.waiters[0].written, make(chan struct{})
+	go func() {
+		defer close(hasWritten)
+		_, _ = (&connection{Conn: socket, link: link}).Write(make([]byte, 64<<20))
+	}()
+	<-woken
+	if outbox.Flush(); len(outbox.waiters) != 0 {
+		t.Fatal("a flush waits for the full socket")
+	}
+	socket.Close()
+	<-hasWritten
+	if outbox.Flush(); len(outbox.waiters) != 1 {
+		t.Fatal("a flush does not wait after the blocked write has ended")
 	}
 }
 
