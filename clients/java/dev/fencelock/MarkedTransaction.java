@@ -16,6 +16,7 @@ final class MarkedTransaction {
     private static final String MARK = "SAVEPOINT fencelock";
     private static final String RELEASE_MARK = "RELEASE SAVEPOINT fencelock";
     private static final String RELEASE_KIT_MARK = "RELEASE SAVEPOINT fencelock_work";
+    private static final String IN_FAILED_SQL_TRANSACTION = "25P02";
     // The errors of MySQL's kit for a transaction that was already open, and for one that has ended.
     private static final List<String> MYSQL_ACTIVE = List.of("32009");
     private static final List<String> MYSQL_ENDED = List.of("32010");
@@ -115,10 +116,22 @@ final class MarkedTransaction {
     }
 
     private void finishInPostgresql(List<Claim> shared, Duration limit) throws SQLException {
+        if (hasFailed()) // Pgpool-II would answer the statements below by closing the connection.
+            throw new SQLException("the transaction is aborted", IN_FAILED_SQL_TRANSACTION);
         String commit = commitsWithCheck() ? "; COMMIT" : "";
         if (shared.isEmpty())
             executor.executePrepared(RELEASE_MARK + commit);
         else
             new ClaimBatch(shared, limit).sendToPostgresql(executor, Past.NOTHING, RELEASE_MARK + "; %s" + commit);
+    }
+
+    /** Asks PostgreSQL's driver for the server's last status. */
+    private boolean hasFailed() {
+        try {
+            Connection real = connection.unwrap(Connection.class);
+            return real.getClass().getMethod("getTransactionState").invoke(real).toString().equals("FAILED");
+        } catch (ReflectiveOperationException | SQLException | RuntimeException hiddenByPool) {
+            return false;
+        }
     }
 }
