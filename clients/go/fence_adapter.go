@@ -47,7 +47,11 @@ func (f *fence) useTransaction(ctx context.Context, given any) error {
 }
 
 func (f *fence) useSQL(ctx context.Context, tx sqlTransaction) (err error) {
-	f.execute, f.store, f.bindsParameters = sqlExecutor(tx), knownDrivers[driverPackage(tx)], true
+	f.execute = func(ctx context.Context, statement string, arguments ...any) error {
+		_, err := tx.ExecContext(ctx, statement, arguments...)
+		return err
+	}
+	f.store, f.bindsParameters = knownDrivers[driverPackage(tx)], true
 	if f.store == nil {
 		f.store, err = storeOf(ctx, tx)
 	}
@@ -85,13 +89,6 @@ func exportedField(object any, name string) any {
 func isNil(object any) bool {
 	value := reflect.ValueOf(object)
 	return !value.IsValid() || value.Kind() == reflect.Pointer && value.IsNil()
-}
-
-func sqlExecutor(tx sqlTransaction) executor {
-	return func(ctx context.Context, statement string, arguments ...any) error {
-		_, err := tx.ExecContext(ctx, statement, arguments...)
-		return err
-	}
 }
 
 // pgxExecutor returns an executor that calls the object's Exec method, or nil if it has no method like pgx's Exec. It

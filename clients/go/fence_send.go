@@ -141,14 +141,10 @@ func endedIf(ctx context.Context, err error, codes []string) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.Is(err, sql.ErrTxDone) || hasMessage(err, pgxTxClosed) || hasSQLCode(err, codes):
-		return endedEarly(err)
+		return fenceError("TRANSACTION_ENDED", "the fenced transaction ended early, because your code committed, rolled "+
+			"back or ignored a database error: later statements were not protected", err)
 	}
 	return err
-}
-
-func endedEarly(driver error) error {
-	return fenceError("TRANSACTION_ENDED", "the fenced transaction ended early, because your code committed, rolled "+
-		"back or ignored a database error: later statements were not protected", driver)
 }
 
 func (f *fence) sharedClaims() (shared []fenceClaim) {

@@ -2,10 +2,8 @@ package fencelock
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
-	"strconv"
 )
 
 const (
@@ -30,7 +28,7 @@ func (f *fence) staleError(ctx context.Context, claim fenceClaim, refusal error)
 	} else if f.store == sqliteStore {
 		refusal = f.execute(ctx, fmt.Sprintf(sqliteSeen, sqliteLiteral(claim.resource)))
 	}
-	seen, details := seenIn(refusal), ""
+	seen, details := numberIn(messagesOf(refusal), seenPattern), ""
 	if seen > claim.token {
 		details = fmt.Sprint(", namely ", seen)
 	}
@@ -40,15 +38,4 @@ func (f *fence) staleError(ctx context.Context, claim fenceClaim, refusal error)
 	}
 	return lockLost("%s: the database has seen a higher token than %d%s", claim.resource, claim.token, details).
 		WithCommit(NotCommitted)
-}
-
-// seenIn returns the token that the database has recorded, as quoted in the error's message, or 0 if the message has
-// none.
-func seenIn(err error) (seen uint64) {
-	for ; err != nil && seen == 0; err = errors.Unwrap(err) {
-		if found := seenPattern.FindStringSubmatch(err.Error()); found != nil {
-			seen, _ = strconv.ParseUint(found[1], 10, 64)
-		}
-	}
-	return seen
 }

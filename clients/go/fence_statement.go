@@ -135,11 +135,16 @@ func failedClaim(store *fenceStore, claims []fenceClaim, err error) (failed fenc
 	if len(claims) == 1 {
 		return claims[0]
 	}
-	for ; err != nil && failed.resource == ""; err = errors.Unwrap(err) {
-		if store == mysqlStore {
-			failed = numberedIn(err.Error(), claims)
-		} else {
-			failed = quotedIn(err.Error(), claims)
+	message := messagesOf(err)
+	number := numberIn(message, claimNumberPattern)
+	if store == mysqlStore && number >= 1 && number <= uint64(len(claims)) {
+		return claims[number-1]
+	}
+	for _, claim := range claims { // Take the longest match, because a resource can contain quotes.
+		isQuoted := strings.Contains(message, fmt.Sprintf(`token %d for "%s" is stale`, claim.token, claim.resource)) ||
+			strings.Contains(message, `at the fence of "`+claim.resource+`"`)
+		if isQuoted && len(claim.resource) > len(failed.resource) {
+			failed = claim
 		}
 	}
 	if failed.resource == "" {
@@ -148,25 +153,20 @@ func failedClaim(store *fenceStore, claims []fenceClaim, err error) (failed fenc
 	return failed
 }
 
-func numberedIn(message string, claims []fenceClaim) fenceClaim {
-	if found := claimNumberPattern.FindStringSubmatch(message); found != nil {
-		if number, _ := strconv.Atoi(found[1]); number >= 1 && number <= len(claims) {
-			return claims[number-1]
-		}
+// messagesOf returns the messages of err and of the errors that it wraps, each on its own line.
+func messagesOf(err error) (messages string) {
+	for ; err != nil; err = errors.Unwrap(err) {
+		messages += err.Error() + "\n"
 	}
-	return fenceClaim{}
+	return messages
 }
 
-// quotedIn takes the longest match, because a resource can contain quotes.
-func quotedIn(message string, claims []fenceClaim) (longest fenceClaim) {
-	for _, claim := range claims {
-		isQuoted := strings.Contains(message, fmt.Sprintf(`token %d for "%s" is stale`, claim.token, claim.resource)) ||
-			strings.Contains(message, `at the fence of "`+claim.resource+`"`)
-		if isQuoted && len(claim.resource) > len(longest.resource) {
-			longest = claim
-		}
+// numberIn returns the number that the pattern's group matches, or 0.
+func numberIn(message string, pattern *regexp.Regexp) (number uint64) {
+	if found := pattern.FindStringSubmatch(message); found != nil {
+		number, _ = strconv.ParseUint(found[1], 10, 64)
 	}
-	return longest
+	return number
 }
 
 // namesOf returns the resources of sorted claims without their permit numbers, each once.

@@ -53,8 +53,7 @@ var (
 	stores = map[Store]*fenceStore{PostgreSQL: postgresqlStore, MySQL: mysqlStore, SQLite: sqliteStore}
 )
 
-// knownDrivers has the stores of the usual drivers, by the path of their package. Those for PostgreSQL can run several
-// statements in one text.
+// knownDrivers has the stores of the usual drivers, by the path of their package.
 var knownDrivers = map[string]*fenceStore{
 	"github.com/lib/pq":              postgresqlStore,
 	"github.com/jackc/pgx/v5/stdlib": postgresqlStore,
