@@ -15,6 +15,7 @@ const { MYSQL, POSTGRESQL } = require("./fence-stores");
  *     first.
  * @property {() => string[]} closing The statement that commits, and undoes the settings of opening().
  * @property {() => Promise<void>} [restore] Undoes the settings of opening() after a rollback.
+ * @property {() => boolean} [canSendTogether] Whether sendTogether() works on this connection now.
  * @property {(onEnd: () => void) => () => void} [watchEnd] Calls `onEnd` if the transaction ends. Returns a function
  *     that stops watching.
  * @property {() => void} close
@@ -22,7 +23,7 @@ const { MYSQL, POSTGRESQL } = require("./fence-stores");
  */
 
 const IN_FAILED_SQL_TRANSACTION = "25P02";
-const STATUS_IDLE = "I"; // the PostgreSQL protocol's status for a connection without a transaction
+const STATUS_IDLE = "I", STATUS_OPEN = "T"; // the PostgreSQL protocol's status without a transaction, and in a healthy one
 const SERVER_STATUS_IN_TRANS = 1; // the MySQL protocol's flag for an open transaction
 const SERVER_STATUS_AUTOCOMMIT = 2;
 
@@ -76,8 +77,7 @@ async function pgLink(database) {
     identity: connection,
     connection,
     async isInTransaction() {
-      // The driver's status is current only while no statement is running. Old versions of pg do not report it.
-      const status = connection.readyForQuery && connection.getTransactionStatus?.();
+      const status = pgStatus(connection);
       if (status) return status !== STATUS_IDLE;
       try { // The two timestamps are equal only in the first statement of a transaction.
         return (await connection.query("SELECT 1 WHERE transaction_timestamp() <> statement_timestamp()")).rowCount > 0;
@@ -88,6 +88,10 @@ async function pgLink(database) {
     },
     opening: (isolation) => [isolation ? `BEGIN ISOLATION LEVEL ${isolation}` : "BEGIN"],
     closing: () => ["COMMIT"],
+    // In a failed transaction, Pgpool-II would answer a further message by closing the connection. On a broken one,
+    // the error of a single statement shows that no COMMIT was sent.
+    canSendTogether: () => isPlainPg(connection) && [STATUS_IDLE, STATUS_OPEN].includes(pgStatus(connection))
+      && connection._queryable,
     // PostgreSQL has no setting that turns autocommit off, so watch for an early end of the transaction instead.
     watchEnd(onEnd) {
       /** @param {{ status: string }} message */
@@ -102,6 +106,45 @@ async function pgLink(database) {
       if (isPool) connection.release(!isReusable);
     },
   };
+}
+
+/**
+ * Returns the server's transaction status. There is none while a statement is running, or in old versions of pg.
+ * @param {any} client
+ */
+function pgStatus(client) {
+  return client.readyForQuery && client.getTransactionStatus?.();
+}
+
+/**
+ * Returns false for pg-native, which has no protocol messages, and if query() is wrapped, as for tracing. A wrapper may
+ * expect a text or a promise, and should see each statement.
+ * @param {any} client
+ */
+function isPlainPg(client) {
+  return client.connection?.parse && Function.prototype.toString.call(client.query).includes("_pulseQueryQueue");
+}
+
+/**
+ * Sends statements to PostgreSQL in one round trip, but as separate messages. After an error, the server skips the rest.
+ * @param {any} client A client of pg. @param {string[]} statements @returns {Promise<void>}
+ */
+function sendTogether(client, statements) {
+  return new Promise((resolve, reject) => {
+    const query = new client.constructor.Query("", (/** @type {unknown} */ error) => (error ? reject(error) : resolve()));
+    query.submit = (/** @type {any} */ wire) => {
+      wire.stream.cork?.();
+      for (const text of statements) {
+        wire.parse({ text });
+        wire.bind({});
+        wire.describe({ type: "P" });
+        wire.execute({});
+      }
+      wire.sync();
+      wire.stream.uncork?.();
+    };
+    client.query(query);
+  });
 }
 
 /** @param {any} database @returns {Promise<Link>} */
@@ -141,4 +184,4 @@ async function mysql2Link(database) {
   };
 }
 
-module.exports = { ignoreErrorEvents, isMikroOrm, isMysql2, isPg, linkTo };
+module.exports = { STATUS_OPEN, ignoreErrorEvents, isMikroOrm, isMysql2, isPg, linkTo, pgStatus, sendTogether };

@@ -1,7 +1,7 @@
 "use strict";
 // Puts the transactions that claim() accepts behind one interface. It recognizes each framework by its methods, so that
 // this package depends on none of them.
-const { ignoreErrorEvents, isMysql2, isPg } = require("./fence-drivers");
+const { STATUS_OPEN, ignoreErrorEvents, isMysql2, isPg, pgStatus } = require("./fence-drivers");
 
 /**
  * @typedef {object} Adapter
@@ -107,8 +107,7 @@ const FRAMEWORKS = {
     isPool: (object) => "totalCount" in object,
     adapt(connection) {
       ignoreErrorEvents(connection);
-      // The driver's status is current only while no statement is running. Old versions of pg do not report it.
-      const isKnownOpen = connection.readyForQuery && !connection.pipeline && connection.getTransactionStatus?.() === "T";
+      const isKnownOpen = !connection.pipeline && pgStatus(connection) === STATUS_OPEN;
       return { ...withNativePlaceholders("postgresql", (sql, values) => connection.query(sql, values)), isKnownOpen };
     },
   },

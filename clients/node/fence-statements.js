@@ -15,29 +15,10 @@ const RESTORE_LIMIT = "set_config('lock_timeout', current_setting('fencelock.loc
 
 /**
  * PostgreSQL evaluates the elements of an array in order, so the claims keep their order, and the limit applies to all.
- * @param {Claim[]} claims @param {number} wait @returns {string}
- */
-function postgresqlClaims(claims, wait) {
-  return selectAll(claims, wait, (value) => `'${value}'`);
-}
-
-/** @param {Claim[]} claims @param {number} wait @returns {string | BoundStatement} */
-function boundPostgresqlClaims(claims, wait) {
-  if (claims.length > BOUND_CLAIMS_MAX) return postgresqlClaims(claims, wait);
-  /** @type {string[]} */
-  const values = [];
-  const sql = selectAll(claims, wait, (value) => {
-    values.push(value);
-    return "?";
-  });
-  return { sql, values };
-}
-
-/**
  * @param {Claim[]} claims @param {number} wait
  * @param {(value: string) => string} put Returns a literal or a placeholder. It is called in the order of the text.
  */
-function selectAll(claims, wait, put) {
+function postgresqlClaims(claims, wait, put = (value) => `'${value}'`) {
   const calls = [];
   if (wait !== Infinity) {
     // A shorter limit of the application stays.
@@ -52,6 +33,18 @@ function selectAll(claims, wait, put) {
   }
   if (wait !== Infinity) calls.push(RESTORE_LIMIT);
   return `SELECT ARRAY[${calls.map((call) => `${call} IS NULL`).join(", ")}]`;
+}
+
+/** @param {Claim[]} claims @param {number} wait @returns {string | BoundStatement} */
+function boundPostgresqlClaims(claims, wait) {
+  if (claims.length > BOUND_CLAIMS_MAX) return postgresqlClaims(claims, wait);
+  /** @type {string[]} */
+  const values = [];
+  const sql = postgresqlClaims(claims, wait, (value) => {
+    values.push(value);
+    return "?";
+  });
+  return { sql, values };
 }
 
 /**

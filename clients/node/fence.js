@@ -16,8 +16,9 @@ const { recordOf } = require("./work-record");
 
 /**
  * Each text has one statement. In a text with several, Pgpool-II misses the claim's write, and sends later reads to a
- * standby.
- * @typedef {Generator<string | BoundStatement, void, void>} Statements
+ * standby. An array has texts that share a round trip.
+ * @typedef {string | string[] | BoundStatement} Statement
+ * @typedef {Generator<Statement, void, void>} Statements
  */
 /**
  * @typedef {object} Abilities What a driver can run, besides one statement without parameters.
@@ -29,6 +30,7 @@ const { recordOf } = require("./work-record");
 
 const DEFAULT_TTL = 10000;
 const LIMIT_MAX = 2 ** 31 - 1; // the largest lock_timeout that PostgreSQL accepts
+const POSTGRESQL_IDLE_TIMEOUT = "25P03";
 const MYSQL_CANNOT_PREPARE = "1295";
 const MYSQL_OUTSIDE = "32008", MYSQL_ACTIVE = "32009", MYSQL_ENDED = "32010"; // errors of the kit's procedures
 const MYSQL_CANNOT_CALL = ["1305", "1370"]; // The procedure is missing, or not granted.
@@ -125,7 +127,7 @@ class Fence {
 
   /** @param {Claim[]} claims @param {number} wait @param {Abilities} abilities @returns {Statements} */
   *#joinPostgresql(claims, wait, { bindsValues, mayLeaveTransaction, isKnownOpen }) {
-    if (!isKnownOpen) yield* whileOpen(POSTGRESQL, mayLeaveTransaction ? PROBE : [POSTGRESQL_PROBE], outside);
+    if (!isKnownOpen) yield* whileOpen(POSTGRESQL, inTurn(mayLeaveTransaction ? PROBE : [POSTGRESQL_PROBE]), outside);
     const statement = (bindsValues ? sql.boundPostgresqlClaims : sql.postgresqlClaims)(claims, wait);
     yield* whileOpen(POSTGRESQL, this.#send(POSTGRESQL, claims, wait, statement), outside);
   }
@@ -142,9 +144,10 @@ class Fence {
    * Begins the transaction, makes the claims, and marks the transaction with a savepoint.
    * @param {Store} store @param {string[]} opening The statements that begin the transaction. @returns {Statements}
    */
-  *beforeWork(store, opening = []) {
+  *beforeWork(store, opening = [], canSendTogether = false) {
     const claims = this.#claims, wait = this.#wait ?? Infinity;
-    for (const statement of opening) yield statement;
+    if (canSendTogether) return yield* this.#send(store, claims, wait, [...opening, sql.postgresqlClaims(claims, wait), MARK]);
+    yield* inTurn(opening);
     this.#isMarkedByKit = store === MYSQL
       && (yield* this.#callMysqlKit(claims, wait, opening.includes("START TRANSACTION") ? "begun" : "first"));
     if (this.#isMarkedByKit) return;
@@ -159,25 +162,39 @@ class Fence {
    * @param {Store} store @param {string[]} closing The statement that commits, unless the driver sends it.
    * @returns {Statements}
    */
-  *afterWork(store, closing = []) {
+  *afterWork(store, closing = [], canSendTogether = false) {
     const shared = this.#claims.filter(({ isShared }) => isShared), wait = this.#wait ?? Infinity;
-    if (!this.#isMarkedByKit) {
-      yield* whileOpen(store, [RELEASE_MARK], endedEarly);
+    if (canSendTogether && shared.length === 0) return yield* this.#releaseAndCommit(closing);
+    if (canSendTogether) { // The COMMIT waits for the answer, because its errors would look like those of a check.
+      yield* whileOpen(store, this.#send(store, shared, wait, [RELEASE_MARK, sql.postgresqlClaims(shared, wait)]), endedEarly);
+    } else if (!this.#isMarkedByKit) {
+      yield* whileOpen(store, inTurn([RELEASE_MARK]), endedEarly);
       yield* this.#sendClaims(store, shared, wait);
     } else if (shared.length === 0) { // This needs no kit, so the work may have changed the database.
-      yield* whileOpen(store, [RELEASE_KIT_MARK], endedEarly);
+      yield* whileOpen(store, inTurn([RELEASE_KIT_MARK]), endedEarly);
     } else if (!(yield* this.#callMysqlKit(shared, wait, "last"))) {
       throw noKit(store, undefined); // The kit is being loaded again, or the work has changed the database.
     }
     this.note("unknown");
-    for (const statement of closing) yield statement;
+    yield* inTurn(closing);
+  }
+
+  /** @param {string[]} closing @returns {Statements} */
+  *#releaseAndCommit(closing) {
+    try {
+      yield* whileOpen(POSTGRESQL, inTurn([[RELEASE_MARK, ...closing]]), endedEarly);
+    } catch (error) {
+      // An idle timeout has ended the transaction before the COMMIT arrived. Other errors may have come after it.
+      if (!reports(POSTGRESQL, error, [POSTGRESQL_IDLE_TIMEOUT])) this.note("unknown");
+      throw error;
+    }
   }
 
   /**
    * Makes all claims in one call. Returns false, and has done nothing, if the kit is too old for that, or the
    * application has no grant on the procedure.
    * @param {Claim[]} claims @param {number} wait @param {string} step @param {boolean} [bindsValues]
-   * @returns {Generator<string | BoundStatement, boolean, void>}
+   * @returns {Generator<Statement, boolean, void>}
    */
   *#callMysqlKit(claims, wait, step, bindsValues) {
     try {
@@ -226,8 +243,7 @@ class Fence {
 
   /**
    * Sends one statement that makes the claims, and translates its error.
-   * @param {Store} store @param {Claim[]} claims @param {number} wait @param {string | BoundStatement} statement
-   * @returns {Statements}
+   * @param {Store} store @param {Claim[]} claims @param {number} wait @param {Statement} statement @returns {Statements}
    */
   *#send(store, claims, wait, statement) {
     const isLimited = wait !== Infinity;
@@ -279,14 +295,15 @@ function* ignoringError(statement) {
   }
 }
 
-/**
- * @param {Store} store @param {Statements | string[]} statements @param {(cause: unknown) => Error} ended
- * @returns {Statements}
- */
+/** Unlike an array's iterator, this passes a statement's error on. @param {Statement[]} statements @returns {Statements} */
+function* inTurn(statements) {
+  for (const statement of statements) yield statement;
+}
+
+/** @param {Store} store @param {Statements} statements @param {(cause: unknown) => Error} ended @returns {Statements} */
 function* whileOpen(store, statements, ended) {
   try {
-    if (Array.isArray(statements)) for (const statement of statements) yield statement;
-    else yield* statements;
+    yield* statements;
   } catch (error) {
     throw reports(store, error, store.ended) ? ended(error) : error;
   }
@@ -303,7 +320,7 @@ function noKit(store, cause) {
 /** @returns {Statements} */
 function* requireMysqlTransaction() {
   try {
-    yield* whileOpen(MYSQL, PROBE, outside);
+    yield* whileOpen(MYSQL, inTurn(PROBE), outside);
     return;
   } catch (error) {
     if (!reports(MYSQL, error, [MYSQL_CANNOT_PREPARE])) throw error;
@@ -324,26 +341,22 @@ function* requireSqliteTransaction() {
     if (reports(SQLITE, error, ["cannot start a transaction within"])) return;
     throw error;
   }
-  try {
-    yield "ROLLBACK";
-  } catch {
-    // The rollback can fail, because a pool may run it on another connection.
-  }
+  yield* ignoringError("ROLLBACK"); // A pool may run it on another connection.
   throw outside();
 }
 
 /**
  * Runs each statement that the generator yields. It returns a promise only if `execute` does, so it stays synchronous
  * with a synchronous driver.
- * @param {Statements} statements @param {(sql: string, values: string[]) => any} execute @returns {void | Promise<void>}
+ * @param {Statements} statements @param {(sql: any, values: string[]) => any} execute @returns {void | Promise<void>}
  */
-function drive(statements, execute, step = statements.next()) {
-  if (step.done) return undefined;
+function drive(statements, execute, { done, value } = statements.next()) {
+  if (done) return undefined;
   const next = () => drive(statements, execute, statements.next());
   const fail = (/** @type {unknown} */ error) => drive(statements, execute, statements.throw(error));
   let result;
   try {
-    result = typeof step.value === "string" ? execute(step.value, []) : execute(step.value.sql, step.value.values);
+    result = typeof value === "object" && "sql" in value ? execute(value.sql, value.values) : execute(value, []);
   } catch (error) {
     return fail(error);
   }

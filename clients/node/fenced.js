@@ -4,7 +4,7 @@ const { AsyncLocalStorage } = require("node:async_hooks");
 const { isAsyncFunction, isGeneratorFunction } = require("node:util").types;
 const { InvalidArgument } = require("./errors");
 const { Fence, drive } = require("./fence");
-const { linkTo } = require("./fence-drivers");
+const { linkTo, sendTogether } = require("./fence-drivers");
 const { Loan } = require("./fence-loan");
 const { SQLITE, FenceError, inTransaction } = require("./fence-stores");
 const { warnOnce } = require("./notices");
@@ -101,10 +101,11 @@ async function transactOnLink(link, plan) {
 
 /** @param {Link} link @param {Plan} plan */
 async function beginAndCommit(link, { fence, isolation, work }) {
-  const execute = (/** @type {string} */ sql) => link.connection.query(sql);
-  await drive(fence.beforeWork(link.store, link.opening(isolation)), execute);
+  const execute = (/** @type {string | string[]} */ sql) =>
+    (Array.isArray(sql) ? sendTogether(link.connection, sql) : link.connection.query(sql));
+  await drive(fence.beforeWork(link.store, link.opening(isolation), link.canSendTogether?.()), execute);
   const result = await runWork(link, work);
-  await drive(fence.afterWork(link.store, link.closing()), execute);
+  await drive(fence.afterWork(link.store, link.closing(), link.canSendTogether?.()), execute);
   fence.note("committed");
   return result;
 }

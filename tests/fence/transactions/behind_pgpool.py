@@ -18,7 +18,7 @@ from frameworks.read_replica.standby import Standby
 from rig import free_port, wait_for
 
 COUNT = "SELECT count(*) FROM payment"
-OPEN_TRANSACTIONS = "SELECT count(*) FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'"
+OPEN_TRANSACTIONS = "SELECT count(*) FROM pg_stat_activity WHERE state ~ '^idle in transaction'"
 # With these weights, each read that Pgpool-II may balance goes to the standby.
 CONFIGURATION = """
 backend_clustering_mode = 'streaming_replication'
@@ -66,6 +66,9 @@ class Pgpool(contextlib.ExitStack):
             self.push(stack.pop_all())
         return self
 
+    def await_end_of_transactions(self):
+        self.standby.wait_until(f"({OPEN_TRANSACTIONS}) = 0")
+
     def answers(self):
         with contextlib.suppress(psycopg2.OperationalError):
             connect_to_postgresql(self.port).close()
@@ -74,12 +77,12 @@ class Pgpool(contextlib.ExitStack):
 
 
 class Steps:
-    """play.py adds `pgpool`."""
+    """play.py adds `pooler`."""
 
     def setUp(self):
         super().setUp()
         pooled = copy.copy(self.database)
-        pooled.address = str(self.pgpool.port)
+        pooled.address = str(self.pooler.port)
         self.player.open(self.driver, pooled)
         self.addCleanup(self.player.open, self.driver, self.database)
 
@@ -94,7 +97,7 @@ class Steps:
             self.expect(str(payments), "read", COUNT)
             self.insert(1)
             self.expect("ok", "return")
-            self.pgpool.standby.wait_until(f"({OPEN_TRANSACTIONS}) = 0")
+            self.pooler.await_end_of_transactions()
         self.assert_payments(1, 1, 1, 1)
 
 
@@ -122,7 +125,10 @@ class FencedCases(Steps):
             self.expect("ok|fence TRANSACTION_ENDED", "sql", statement)
         self.expect("fence TRANSACTION_ENDED", "return")
         self.enter("b")
+        self.expect("error .*", "sql", "INSERT INTO payment VALUES (1 / 0)")
+        self.expect("fence TRANSACTION_ENDED", "return")
+        self.enter("b")
         self.insert(2)
         self.expect("ok", "return")
-        self.pgpool.standby.wait_until(f"({OPEN_TRANSACTIONS}) = 0")
+        self.pooler.await_end_of_transactions()
         self.assert_payments(2)

@@ -62,6 +62,12 @@ foreach language, player : players + {
         suite: ['fence', 'long'], timeout: 300)
 endforeach
 
+test('pgbouncer_node', python,
+    args: [files('play.py'), 'pgbouncer', 'node', 'node', files('node/player.js')],
+    env: python_environment + node_environment,
+    depends: [node_installed, fencelock_tool, fencelockd],
+    suite: ['fence', 'long'], timeout: 300)
+
 # The other servers that speak MySQL's protocol.
 foreach server, languages : {'mysql': ['python', 'go'], 'current_mariadb': ['python']}
     foreach language : languages

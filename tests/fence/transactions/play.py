@@ -1,9 +1,9 @@
 """Plays cases.py and the page's examples through each driver of a language, with real databases and locks.
 
-    play.py fenced|claim|plain|trips|pgpool LANGUAGE COMMAND...
+    play.py fenced|claim|plain|trips|pgpool|pgbouncer LANGUAGE COMMAND...
 
 `claim` plays claim_cases.py instead, and `plain` its quick cases without a framework. `trips` plays round_trips.py,
-and `pgpool` plays behind_pgpool.py.
+and `pgpool` plays behind_pgpool.py. `pgbouncer` plays its fenced cases behind PgBouncer.
 The command starts the language's player; ONLY=TEXT selects tests by name.
 MYSQL_SERVER chooses among those of databases.py. RELEASED_KITS=1 loads the kits of the last release.
 
@@ -54,6 +54,7 @@ import behind_pgpool
 import cases
 import claim_cases
 import databases
+import pgbouncer
 import plans
 import round_trips
 import session_cases
@@ -339,6 +340,12 @@ def pgpool_plan(language):
             yield driver, name, [behind_pgpool.ClaimCases] + [behind_pgpool.FencedCases] * (added is not None), []
 
 
+def pgbouncer_plan(language):
+    for driver, name, bases, _ in pgpool_plan(language):
+        if behind_pgpool.FencedCases in bases:
+            yield driver, name, [behind_pgpool.FencedCases], []
+
+
 def suite_of(plan, language, stores, **shared):
     drivers = plans.of(language).DRIVERS + plans.of(language).CLAIMING
     played = {number for *_, examples in drivers for number in examples}
@@ -354,13 +361,13 @@ def suite_of(plan, language, stores, **shared):
 
 def main(part, language, *command):
     plan = {"fenced": fenced_plan, "claim": claim_plan, "plain": plain_plan, "trips": trips_plan,
-            "pgpool": pgpool_plan}[part]
+            "pgpool": pgpool_plan, "pgbouncer": pgbouncer_plan}[part]
     with contextlib.ExitStack() as stack:
         cluster, redis = stack.enter_context(Bed(nodes=1)), stack.enter_context(Redis())
         cluster.tool("run", "first", "--", "true", check=True)  # uses up token 1: assert_highest() needs a lower one
         stores = {name: stack.enter_context(getattr(databases, name)()) for name in plans.ALL}
-        if part == "pgpool":
-            behind_pgpool.Steps.pgpool = stack.enter_context(behind_pgpool.Pgpool(stores["postgresql"]))
+        if pooler := {"pgpool": behind_pgpool.Pgpool, "pgbouncer": pgbouncer.serving}.get(part):
+            behind_pgpool.Steps.pooler = stack.enter_context(pooler(stores["postgresql"]))
         player = Player(command, dict(cluster.environment(), FENCELOCK_REDIS=redis.address))
         stack.callback(player.close)
         runner = unittest.TextTestRunner(failfast="FAIL_FAST" in os.environ)  # for seeded bugs

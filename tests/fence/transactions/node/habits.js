@@ -1,11 +1,12 @@
 "use strict";
 // What only the drivers of Node.js invite.
 const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
 const { EventEmitter, once } = require("node:events");
 const { promisify } = require("node:util");
 const mysql = require("mysql2");
 const pg = require("pg");
-const { claim, fenced } = require("fencelock");
+const { Client, claim, fenced } = require("fencelock");
 
 async function wrongArgumentsAreNamed(database, lock) {
   for (const [rest, message] of [
@@ -131,20 +132,64 @@ async function promisesAreTrackedOnlyDuringATransaction(database, lock) {
   assert.equal(isTracked(), false);
 }
 
+const addressOf = ({ host, port, user, database }) => ({ host, port, user, database });
+
+async function withOwnClient(database, options, use) {
+  const own = await new pg.Client({ ...addressOf(database), ...options }).connect();
+  await use(own).finally(() => own.end());
+}
+
 async function aConnectionThatCannotRollBackIsClosed(database, lock) {
-  const { host, port, user, database: name } = database;
-  const own = new database.constructor({ host, port, user, database: name });
-  await own.connect();
-  try {
+  await withOwnClient(database, {}, async (own) => {
     await assert.rejects(fenced(own, lock, (connection) => {
       own.connectionParameters.query_timeout = 20; // the ROLLBACK times out in the driver's queue
       return connection.query("SELECT pg_sleep(1)");
     }), /timeout/);
     own.connectionParameters.query_timeout = 0;
     await assert.rejects(own.query("SELECT 1"), /not queryable/);
-  } finally {
-    await own.end();
+  });
+}
+
+async function aWrapperOfQueryGetsEachText(database, lock) {
+  await withOwnClient(database, {}, async (own) => {
+    const query = own.query.bind(own), commands = [];
+    own.query = (text) => query(`/* traced */ ${text}`).finally(() => commands.push(text.split(" ")[0]));
+    await fenced(own, lock, (tx) => tx.query("SHOW port"));
+    assert.deepEqual(commands, ["BEGIN", "SELECT", "SAVEPOINT", "SHOW", "RELEASE", "COMMIT"]);
+  });
+}
+
+async function pipelineModeKeepsTheRefusals(database) {
+  await withOwnClient(database, { pipeline: true }, async (own) => {
+    const name = "pipeline mode";
+    await fenced(own, { name, token: 2 }, () => {});
+    await assert.rejects(fenced(own, { name, token: 1 }, assert.fail), { name: "LockLost" });
+    await assert.rejects(fenced(own, { name, token: 2 }, (tx) => tx.query("COMMIT")), { reason: "TRANSACTION_ENDED" });
+  });
+}
+
+/** The last check travels with the COMMIT. The outcome is unknown only if the server may have received both. */
+async function theOutcomeOfAFailedCommitIsKnownWherePossible(database) {
+  const client = new Client(), ended = (own) => new Promise((resolve) => { own.once("end", resolve); });
+  const idle = (tx) => tx.query("SET idle_in_transaction_session_timeout = 1");
+  const failAtCommit = "CREATE TEMP TABLE t (a int UNIQUE INITIALLY DEFERRED); INSERT INTO t VALUES (1), (1)";
+  const pauseUntilEnded = (own) => execFileSync(process.execPath, ["-e", `
+    const other = new (require(${JSON.stringify(require.resolve("pg"))}).Client)(${JSON.stringify(addressOf(own))});
+    other.connect().then(async () => {
+      while ((await other.query("SELECT FROM pg_stat_activity WHERE pid = ${own.processID}")).rowCount > 0);
+      await other.end();
+    });`]);
+  for (const [commit, message, work] of [
+    ["not_committed", /not queryable/, (own) => Promise.all([ended(own), idle(own)])],
+    ["not_committed", /idle-in-transaction/, (own) => idle(own).then(() => pauseUntilEnded(own))],
+    ["unknown", /duplicate key/, (own) => own.query(failAtCommit)],
+  ]) {
+    const lock = await client.acquire("failed commit");
+    await withOwnClient(database, {}, (own) => assert.rejects(fenced(own, lock, () => work(own)), message));
+    await client.forceRelease(lock.name, lock.token, "a test");
+    await assert.rejects(lock.release(), { name: "LockLost", commit });
   }
+  await client.close();
 }
 
 module.exports = async (driver, database, lock) => {
@@ -155,7 +200,12 @@ module.exports = async (driver, database, lock) => {
   await codeThatOutlivesTheWorkCannotWrite(database, lock);
   await promisesAreTrackedOnlyDuringATransaction(database, lock);
   if (driver.startsWith("pg")) await noStatementFollowsTheEndOfTheTransaction(database, lock);
-  if (driver === "pg") await aConnectionThatCannotRollBackIsClosed(database, lock);
+  if (driver === "pg") {
+    await aConnectionThatCannotRollBackIsClosed(database, lock);
+    await aWrapperOfQueryGetsEachText(database, lock);
+    await pipelineModeKeepsTheRefusals(database);
+    await theOutcomeOfAFailedCommitIsKnownWherePossible(database);
+  }
   if (driver.endsWith("pool")) await workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, lock);
   return theIsolationLevelApplies(database, lock, driver.startsWith("pg"));
 };

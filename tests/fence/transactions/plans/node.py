@@ -27,7 +27,7 @@ WITH_TRANSACTION = claiming({
 CLAIMING = WITH_TRANSACTION + claiming(
     {"connection": MY, "knex": ALL, "postgres4": PG, "prisma7": ALL, "sequelize": PG + MY}, "/function")
 ROUND_TRIPS = {
-    ("pg/connection", "postgresql"): (3, 1), ("pg-pool/connection", "postgresql"): (3, 1),
+    ("pg/connection", "postgresql"): (0, 1), ("pg-pool/connection", "postgresql"): (0, 1),
     ("mysql2/connection", "mysql"): (3, 1), ("mysql2-pool/connection", "mysql"): (3, 1),
 }
 if os.environ.get("NODE_FRAMEWORKS"):  # under tests/frameworks/node/runtime.py
