@@ -123,7 +123,7 @@ class Import(Secured):
         bed = self.enterContext(Bed(nodes=1))
         self.assertIn("every client full access", bed.tool("access", "import").stderr)
         self.assertEqual(bed.tool("access", "show").stdout, "serial 1\n* all *\nanonymous all *\n")
-        self.assertIn("any client has full access", bed.tool("status").stdout)
+        self.assertIn("any admitted client has full access", bed.tool("status").stdout)
         bed.tool("run", "job", "--", "true")
         with_stray_secret = bed.environment() | {"FENCELOCK_CREDENTIAL": "fencelock_1"}
         bed.tool("run", "job", "--", "true", env=with_stray_secret)
