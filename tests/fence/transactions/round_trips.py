@@ -1,7 +1,6 @@
 """Pins the round trips that a fence adds to a transaction. A proxy counts them, so no clock is needed.
 
-ROUND_TRIPS in the language's plan has what `fenced` and `claim` add, for each driver and database. A pair in place of
-a number has the round trips for one name and for many.
+ROUND_TRIPS in the language's plan has what `fenced` and `claim` add, for each driver and database.
 """
 import copy
 
@@ -54,8 +53,7 @@ class RoundTrips:
         bare = self.trips_of(0, ["transaction"])
         added = [self.trips_of(count, *commands_for(",".join(f"name{number}" for number in range(count)))) - bare
                  for count in (1, NAMES)]
-        expected = list(expected) if isinstance(expected, tuple) else [expected] * 2
-        self.assertEqual(added, expected, f"for one name and for {NAMES}, beside {bare} without a fence")
+        self.assertEqual(added, [expected] * 2, f"for one name and for {NAMES}, beside {bare} without a fence")
 
     def test_round_trips_of_a_fenced_call(self):
         self.assert_adds(self.added[0], lambda keys: [["fenced", keys, ""]])

@@ -10,10 +10,9 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HexFormat;
 import java.util.List;
-import java.util.Objects;
 import java.util.Optional;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import java.util.stream.Stream;
 
 /**
  * Sends all claims of a transaction in one statement, so that their number does not affect the round trips.
@@ -73,7 +72,7 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
      * Calls fencelock_claim_all(), which fence/mysql.sql describes. Returns false, and has done nothing, if the kit is too
      * old for that, or the application has no grant on the procedure.
      */
-    boolean sendToMysql(Fence.Executor executor, Past past, String step) throws SQLException {
+    boolean sendToMysql(PreparingExecutor executor, Past past, String step) throws SQLException {
         var list = new StringBuilder();
         for (Claim claim : claims) {
             Dialect.requireMysqlLength(claim);
@@ -82,30 +81,17 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
         }
         Long wait = limit != null ? Long.valueOf(Dialect.milliseconds(limit)) : null;
         try {
-            if (executor instanceof PreparingExecutor preparing)
-                preparing.execute("CALL fencelock_claim_all(?, ?, '" + step + "')", list.toString(), wait);
-            else
-                executor.execute("CALL fencelock_claim_all('" + list + "', " + wait + ", '" + step + "')");
+            executor.execute("CALL fencelock_claim_all(?, ?, '" + step + "')", list.toString(), wait);
             return true;
-        } catch (SQLException | RuntimeException error) {
-            if (Dialect.MYSQL.reports(error, MYSQL_CANNOT_CALL)) {
-                if (Retries.causesOf(error).anyMatch(ClaimBatch::isFromJpa))
-                    throw new FenceException("NO_KIT", "cannot claim several names through JPA without fencelock_claim_all: "
-                        + "load the output of `fencelock fence mysql`, and grant EXECUTE on that procedure", error);
+        } catch (SQLException error) {
+            if (Dialect.MYSQL.reports(error, MYSQL_CANNOT_CALL))
                 return false;
-            }
             if (limit != null && Dialect.MYSQL.reports(error, MYSQL_INTERRUPTED))
                 Dialect.restoreMysqlLimit(executor, error);
             if (!claims.isEmpty())
                 Dialect.MYSQL.throwIfRefused(executor, numberedIn(error).orElseGet(this::all), limit != null, error);
             throw error;
         }
-    }
-
-    /** After such an error, JPA has marked its transaction for rollback, and commit() can silently drop all writes. */
-    private static boolean isFromJpa(Throwable error) {
-        return Stream.<Class<?>>iterate(error.getClass(), Objects::nonNull, Class::getSuperclass)
-            .anyMatch(type -> type.getName().endsWith(".persistence.PersistenceException"));
     }
 
     /** Names the claims in a message. */
@@ -126,19 +112,20 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
 
     /** Takes the longest match, because a resource can contain quotes. */
     private Optional<Claim> quotedIn(Throwable error) {
-        String message = messagesOf(error);
+        if (error == null)
+            return Optional.empty();
+        String message = String.valueOf(error.getMessage());
         return claims.stream()
             .filter(claim -> message.contains("token " + claim.token() + " for \"" + claim.resource() + "\" is stale")
                 || message.contains("at the fence of \"" + claim.resource() + "\""))
-            .max(Comparator.comparing(claim -> claim.resource().length()));
+            .max(Comparator.comparing(claim -> claim.resource().length())).or(() -> quotedIn(error.getCause()));
     }
 
     private Optional<Claim> numberedIn(Throwable error) {
-        return CLAIM_NUMBER.matcher(messagesOf(error)).results().map(found -> Integer.parseInt(found.group(1)))
-            .filter(number -> number >= 1 && number <= claims.size()).findFirst().map(number -> claims.get(number - 1));
-    }
-
-    private static String messagesOf(Throwable error) {
-        return String.join("\n", Retries.causesOf(error).map(Throwable::getMessage).toList());
+        if (error == null)
+            return Optional.empty();
+        Matcher found = CLAIM_NUMBER.matcher(String.valueOf(error.getMessage()));
+        int number = found.find() ? Integer.parseInt(found.group(1)) : 0;
+        return number >= 1 && number <= claims.size() ? Optional.of(claims.get(number - 1)) : numberedIn(error.getCause());
     }
 }

@@ -164,14 +164,18 @@ enum Dialect {
      * application has set a shorter limit, that limit stays. SQLite and H2 use their own timeouts instead.
      */
     void send(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
-        var batch = new ClaimBatch(claims, limit);
-        // An older MySQL kit answers a batch with an error, after which the application's own executor may be unable
-        // to commit. A single claim needs no batch.
-        boolean triesBatch = this == MYSQL && (executor instanceof PreparingExecutor || claims.size() > 1);
         if (this == POSTGRESQL)
-            batch.sendToPostgresql(executor, past, "%s");
-        else if (!triesBatch || !batch.sendToMysql(executor, past, "join"))
+            new ClaimBatch(claims, limit).sendToPostgresql(executor, past, "%s");
+        else if (this != MYSQL || !sendTogetherToMysql(executor, claims, past, limit))
             sendEach(executor, claims, past, limit);
+    }
+
+    private boolean sendTogetherToMysql(Fence.Executor executor, List<Claim> claims, Past past, Duration limit)
+        throws SQLException {
+        // An older kit answers this call with an error. The application's own executor must not see that, because JPA
+        // would mark its transaction for rollback.
+        return executor instanceof PreparingExecutor preparing
+            && new ClaimBatch(claims, limit).sendToMysql(preparing, past, "join");
     }
 
     /** Like {@link #send}, with a statement for each claim. It is not for PostgreSQL. */

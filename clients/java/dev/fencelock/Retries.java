@@ -56,7 +56,7 @@ final class Retries {
         return causesOf(error).flatMap(Retries::withReasonsOfFailedCommit).anyMatch(Retries::isTransient);
     }
 
-    static Stream<Throwable> causesOf(Throwable error) {
+    private static Stream<Throwable> causesOf(Throwable error) {
         return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX);
     }
 

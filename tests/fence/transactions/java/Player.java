@@ -207,14 +207,13 @@ public class Player {
             case "spring" -> SpringFence.fence(fence);
             case "prepared" -> fence.claim(Player::executePrepared, store);
             case "autocommit", "manual" -> fence.claim(own);
-            case "function" -> fence.claim(sql -> execute(own, sql), store);
             case "connection" -> fence.claim(DataSourceUtils.getConnection(dataSource));
             default -> fence.claim(new JdbcTemplate(dataSource)::execute, store);
         }
     }
 
     static void transact() throws IOException {
-        boolean usesOwn = List.of("autocommit", "manual", "function").contains(driver);
+        boolean usesOwn = driver.equals("autocommit") || driver.equals("manual");
         var source = usesOwn ? new SingleConnectionDataSource(own, true) : dataSource;
         IOException failure = new TransactionTemplate(new DataSourceTransactionManager(source)).execute(status -> {
             try {
