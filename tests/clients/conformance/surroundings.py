@@ -143,12 +143,13 @@ class Clusters(Case):
         both = f"{self.eu.grpc},{us.grpc}"
         client = self.client(both, ttl=5 * MINUTE)
         locks = [acquire(client, name).ok() for name in ("eu/held", "us/held")]
-        for down, prefix in (self.eu, "us/"), (us, "eu/"):
+        for down, own_prefix, prefix in (self.eu, "eu/", "us/"), (us, "us/", "eu/"):
             down.kill()
             for user in client, self.client(both):
                 self.assertEqual(names(user, prefix), [prefix + "held"])
                 acquire(user, prefix + "job").ok()("release").ok()
             down.start()
+            acquire(client, own_prefix + "job").ok()("release").ok()  # after a restart, it must first reach the other
         for lock in locks:
             lock("release").ok()
         self.assertEqual(names(client, ""), [])
