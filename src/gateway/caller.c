@@ -148,8 +148,12 @@ bool fl_gateway__check_credential(const struct fl_gateway *gateway, const struct
 
     if (fl_is_operator(caller->identity))
         return fl_call_has(type, FL_CALL_ON_ACCESS) || refuse_operator(outcome);
-    if (!keeps && !(fl_gateway__check_ready(gateway, outcome) &&
-                    fl_gateway__check_stranger(gateway, caller, outcome)))
+    if (!keeps && !fl_gateway__check_ready(gateway, outcome))
+        return false;
+    /* A lease ID proves a hold, as a session ID does. Its holder must be able to learn of a loss.
+     */
+    if (!keeps && type != FL_REQ_EXTEND_LEASE &&
+        !fl_gateway__check_stranger(gateway, caller, outcome))
         return false;
     if (!caller->has_credential || fl_gateway__ignores_credentials(gateway))
         return true;

@@ -494,6 +494,17 @@ static struct fl_rpc_call *release_by_token(struct rig *rig)
     return call;
 }
 
+static struct fl_rpc_call *check_lease(struct rig *rig)
+{
+    Fencelock__V1__ExtendLeaseRequest message = FENCELOCK__V1__EXTEND_LEASE_REQUEST__INIT;
+    struct fl_rpc_call *call = call_open(rig, "/fencelock.v1.LockService/ExtendLease");
+
+    message.name = (char *)"payout/1";
+    message.lease_id = (char *)SESSION_TEXT;
+    call_send(call, &message.base);
+    return call;
+}
+
 static bool is_finished(void *ctx)
 {
     return ((const struct fl_rpc_call *)ctx)->is_finished;
@@ -523,6 +534,7 @@ TEST_WITH(among_strangers_an_open_document_only_lets_holders_keep_their_locks, s
     assert_false(stream->is_finished);
     assert_false(resume(rig)->is_finished);
     assert_false(release(rig)->is_finished);
+    assert_false(check_lease(rig)->is_finished);
     rig_certificate = "payments";
     assert_false(acquire(rig)->is_finished);
 }
