@@ -1,19 +1,26 @@
 #include "cli/show/old_copy.h"
 
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/endpoint.h"
+#include "base/process.h"
 #include "cli/show/report.h"
 
-/* An endpoint that is down delays the command by this much. */
+/* Endpoints that are down delay the command by this much, all together. */
 #define CONNECT_MS 1000
 
 /* What one endpoint says about its cluster. */
 struct view {
     const char *endpoint;
+    bool needs_tls;
+    uint32_t timeout_ms;
     struct fl_cluster_status *status; /* NULL: no answer */
+    pthread_t thread;
+    bool has_thread;
 };
 
 static struct fl_cluster_status *request_status(const char *address, bool all_nodes,
@@ -31,38 +38,60 @@ static struct fl_cluster_status *request_status(const char *address, bool all_no
 
 /* The status of all nodes can take seconds if one of them hangs. So a quick request comes first,
  * which shows whether the endpoint is worth that wait. */
-static struct view read_view(const struct cli_common *common, const char *endpoint, bool needs_tls)
+static void *read_view(void *arg)
 {
+    struct view *view = arg;
     char address[FL_ENDPOINT_BYTES + sizeof "https://"];
-    struct view view = {.endpoint = endpoint};
     struct fl_cluster_status *own;
 
-    snprintf(address, sizeof address, "%s%s", needs_tls ? "https://" : "", endpoint);
+    snprintf(address, sizeof address, "%s%s", view->needs_tls ? "https://" : "", view->endpoint);
     own = request_status(address, false, CONNECT_MS);
-    if (own != NULL)
-        view.status = request_status(address, true, common->timeout_ms);
+    view->status = own != NULL ? request_status(address, true, view->timeout_ms) : NULL;
     fl_cluster_status_free(own);
-    return view;
+    return NULL;
 }
 
-static bool has_voter(const struct fl_node_status *node, uint64_t node_id)
+static void read_views(struct view *views, size_t n)
 {
-    for (size_t i = 0; i < node->n_members; i++)
-        if (node->members[i].node_id == node_id && strcmp(node->members[i].role, "voter") == 0)
-            return true;
+    for (size_t i = 0; i < n; i++) {
+        views[i].has_thread = fl_thread_start(&views[i].thread, read_view, &views[i]) == FL_OK;
+        if (!views[i].has_thread)
+            read_view(&views[i]);
+    }
+    for (size_t i = 0; i < n; i++)
+        if (views[i].has_thread)
+            pthread_join(views[i].thread, NULL);
+}
+
+static void free_statuses(struct view *views, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        fl_cluster_status_free(views[i].status);
+}
+
+static bool is_voter(const struct fl_member_status *member)
+{
+    return strcmp(member->role, "voter") == 0;
+}
+
+/* A copy that has grown is likely to use the same node IDs, but at other addresses. */
+static bool has_voter(const struct fl_node_status *node, const struct fl_member_status *voter)
+{
+    for (size_t i = 0; i < node->n_members; i++) {
+        const struct fl_member_status *member = &node->members[i];
+
+        if (member->node_id == voter->node_id)
+            return is_voter(member) && strcmp(member->address, voter->address) == 0;
+    }
     return false;
 }
 
-/* Counts the voters of `node` that `other` does not have as voters. */
-static unsigned count_own_voters(const struct fl_node_status *node,
-                                 const struct fl_node_status *other)
+static bool has_voters_of(const struct fl_node_status *node, const struct fl_node_status *other)
 {
-    unsigned n = 0;
-
-    for (size_t i = 0; i < node->n_members; i++)
-        n += has_voter(node, node->members[i].node_id) &&
-             !has_voter(other, node->members[i].node_id);
-    return n;
+    for (size_t i = 0; i < other->n_members; i++)
+        if (is_voter(&other->members[i]) && !has_voter(node, &other->members[i]))
+            return false;
+    return true;
 }
 
 /* Only leaders that have a majority are compared. Any other node may be new, or may not have
@@ -83,22 +112,26 @@ static bool have_same_voters(const struct view *a, const struct view *b)
 {
     const struct fl_node_status *of_a = cli_leader(a->status), *of_b = cli_leader(b->status);
 
-    return count_own_voters(of_a, of_b) == 0 && count_own_voters(of_b, of_a) == 0;
+    return has_voters_of(of_a, of_b) && has_voters_of(of_b, of_a);
+}
+
+static bool agree(const struct view *a, const struct view *b)
+{
+    return is_same_cluster(a, b) && have_same_voters(a, b);
 }
 
 /* The voters may simply have changed between the two answers. Then the endpoint that answered
- * first reports the change too, when it is asked again. */
-static bool have_diverged(const struct cli_common *common, const struct view *first,
-                          const struct view *second, bool needs_tls)
+ * first reports the change too, when both are asked again. */
+static bool have_diverged(const struct view *a, const struct view *b)
 {
-    struct view again;
+    struct view again[] = {*a, *b};
     bool is_unchanged;
 
-    if (!is_same_cluster(first, second) || have_same_voters(first, second))
+    if (!is_same_cluster(a, b) || have_same_voters(a, b))
         return false;
-    again = read_view(common, first->endpoint, needs_tls);
-    is_unchanged = is_same_cluster(first, &again) && have_same_voters(first, &again);
-    fl_cluster_status_free(again.status);
+    read_views(again, 2);
+    is_unchanged = agree(a, &again[0]) && agree(b, &again[1]);
+    free_statuses(again, 2);
     return is_unchanged;
 }
 
@@ -130,27 +163,35 @@ static void add_problem(json_t *verdict, json_t *text)
 }
 
 /* Compares each endpoint with the first one that has a leader. */
+static void compare_views(const struct view *views, size_t n, json_t *verdict)
+{
+    size_t first = 0;
+
+    while (first < n && !has_leader(&views[first]))
+        first++;
+    for (size_t i = first + 1; i < n; i++) {
+        if (have_diverged(&views[first], &views[i])) {
+            add_problem(verdict, describe_copy(&views[first], &views[i]));
+            return;
+        }
+    }
+}
+
 static void compare_endpoints(const struct cli_common *common, char *endpoints, bool needs_tls,
                               json_t *verdict)
 {
-    struct view first = {0};
-    json_t *text = NULL;
+    struct view *views = NULL;
     const char *endpoint;
+    size_t n = 0;
 
-    while (text == NULL && (endpoint = strsep(&endpoints, ",")) != NULL) {
-        struct view view = read_view(common, endpoint, needs_tls);
-
-        if (first.status == NULL && has_leader(&view)) {
-            first = view;
-            continue;
-        }
-        if (have_diverged(common, &first, &view, needs_tls))
-            text = describe_copy(&first, &view);
-        fl_cluster_status_free(view.status);
+    while ((endpoint = strsep(&endpoints, ",")) != NULL) {
+        views = fl_xrealloc(views, (n + 1) * sizeof *views);
+        views[n++] = (struct view){endpoint, needs_tls, .timeout_ms = common->timeout_ms};
     }
-    fl_cluster_status_free(first.status);
-    if (text != NULL)
-        add_problem(verdict, text);
+    read_views(views, n);
+    compare_views(views, n, verdict);
+    free_statuses(views, n);
+    free(views);
 }
 
 void cli_report_old_copy(const struct cli_common *common, json_t *verdict)

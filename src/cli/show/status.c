@@ -197,8 +197,7 @@ static int status(struct cli_common *common, int argc, char **argv)
         return report_failure(common, &error, is_check);
     verdict = is_local ? NULL : cli_verdict_json(cluster);
     /* During an outage, a person should not wait for the endpoints that are down. */
-    if (verdict != NULL &&
-        (cli_verdict_exit_code(verdict) == 0 || (is_check && cli_working_leader(cluster) != NULL)))
+    if (verdict != NULL && cli_working_leader(cluster) != NULL)
         cli_report_old_copy(common, verdict);
     print(common, cluster, verdict);
     warn_of_outdated_pod();
