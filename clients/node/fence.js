@@ -30,7 +30,6 @@ const { recordOf } = require("./work-record");
 
 const DEFAULT_TTL = 10000;
 const LIMIT_MAX = 2 ** 31 - 1; // the largest lock_timeout that PostgreSQL accepts
-const POSTGRESQL_IDLE_TIMEOUT = "25P03";
 const MYSQL_CANNOT_PREPARE = "1295";
 const MYSQL_OUTSIDE = "32008", MYSQL_ACTIVE = "32009", MYSQL_ENDED = "32010"; // errors of the kit's procedures
 const MYSQL_CANNOT_CALL = ["1305", "1370"]; // The procedure is missing, or not granted.
@@ -164,7 +163,10 @@ class Fence {
    */
   *afterWork(store, closing = [], canSendTogether = false) {
     const shared = this.#claims.filter(({ isShared }) => isShared), wait = this.#wait ?? Infinity;
-    if (canSendTogether && shared.length === 0) return yield* this.#releaseAndCommit(closing);
+    if (canSendTogether && shared.length === 0) {
+      this.note("unknown"); // Even an idle timeout proves nothing now: behind Pgpool-II, it may be a replica's.
+      return yield* whileOpen(store, inTurn([[RELEASE_MARK, ...closing]]), endedEarly);
+    }
     if (canSendTogether) { // The COMMIT waits for the answer, because its errors would look like those of a check.
       yield* whileOpen(store, this.#send(store, shared, wait, [RELEASE_MARK, sql.postgresqlClaims(shared, wait)]), endedEarly);
     } else if (!this.#isMarkedByKit) {
@@ -177,17 +179,6 @@ class Fence {
     }
     this.note("unknown");
     yield* inTurn(closing);
-  }
-
-  /** @param {string[]} closing @returns {Statements} */
-  *#releaseAndCommit(closing) {
-    try {
-      yield* whileOpen(POSTGRESQL, inTurn([[RELEASE_MARK, ...closing]]), endedEarly);
-    } catch (error) {
-      // An idle timeout has ended the transaction before the COMMIT arrived. Other errors may have come after it.
-      if (!reports(POSTGRESQL, error, [POSTGRESQL_IDLE_TIMEOUT])) this.note("unknown");
-      throw error;
-    }
   }
 
   /**

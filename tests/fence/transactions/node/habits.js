@@ -181,7 +181,7 @@ async function theOutcomeOfAFailedCommitIsKnownWherePossible(database) {
     });`]);
   for (const [commit, message, work] of [
     ["not_committed", /not queryable/, (own) => Promise.all([ended(own), idle(own)])],
-    ["not_committed", /idle-in-transaction/, (own) => idle(own).then(() => pauseUntilEnded(own))],
+    ["unknown", /idle-in-transaction/, (own) => idle(own).then(() => pauseUntilEnded(own))],
     ["unknown", /duplicate key/, (own) => own.query(failAtCommit)],
   ]) {
     const lock = await client.acquire("failed commit");
