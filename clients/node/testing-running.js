@@ -1,5 +1,7 @@
 "use strict";
 // Implements the commands of `fencelock test-node` for a node that is already running.
+const { request } = require("node:http");
+const { text } = require("node:stream/consumers");
 const { Client, LockLost } = require("./index");
 const { asyncDispose, grantListeners } = require("./lock");
 const { warn } = require("./notices");
@@ -20,8 +22,22 @@ grantListeners.add(({ members = [], token }) => {
   for (const grants of notes) grants.push(grant);
 });
 
+/**
+ * Posts JSON, and returns the response's text. It avoids fetch(), which an application's tests often replace, and which
+ * fails under Wine.
+ * @param {string} url @param {object} body @returns {Promise<string>}
+ */
+function post(url, body) {
+  return new Promise((resolve, reject) => {
+    const options = { method: "POST", headers: { "Content-Type": "application/json" }, agent: false, timeout: 60_000 };
+    const call = request(url, options, (response) => resolve(text(response)));
+    call.on("error", reject).on("timeout", () => call.destroy(new Error("timeout"))).end(JSON.stringify(body));
+  });
+}
+
 class RunningNode {
   #client;
+  #http;
   /** @type {Map<string, import("./index").Lock>} */
   #holds = new Map();
   /** @type {Grant[]} */
@@ -31,6 +47,7 @@ class RunningNode {
   constructor(endpoints) {
     this.endpoints = endpoints;
     this.#client = new Client(endpoints, { name: "test-node", ttl: 60000, timeout: 60000 });
+    this.#http = process.env.FENCELOCK_TEST_HTTP || endpoints.replace(/:\d+$/, ":3364");
     notes.add(this.#grants);
   }
 
@@ -77,8 +94,14 @@ class RunningNode {
   }
 
   /** @param {string} name @param {number} token */
-  #forceRelease(name, token) {
-    return this.#client.forceRelease(name, token, "lost for a test");
+  async #forceRelease(name, token) {
+    const body = { name, token, by: "test-node", reason: "lost for a test" };
+    const answer = await post(`http://${this.#http}/v1/AdminService/ForceRelease`, body).catch((cause) => {
+      throw new Error(`cannot simulate the loss of ${name}: no HTTP answer from ${this.#http}; set FENCELOCK_TEST_HTTP to ` +
+        "the node's HTTP port",
+        { cause });
+    });
+    if ((await this.#tokens(name)).includes(token)) throw new Error(`cannot simulate the loss of ${name}: ${answer}`);
   }
 
   [asyncDispose]() {

@@ -1,10 +1,16 @@
 package fencelocktest
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log"
+	"net/http"
+	"os"
+	"strings"
 	"time"
 
 	fencelock "github.com/fencelock/fencelock/clients/go"
@@ -13,6 +19,7 @@ import (
 // running implements the commands of `fencelock test-node` for a node that is already running.
 type running struct {
 	client *fencelock.Client
+	http   string
 	holds  map[string]*fencelock.Lock
 	ledger *ledger
 }
@@ -23,7 +30,11 @@ func connect(endpoints string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Node{Endpoints: endpoints, running: &running{client, map[string]*fencelock.Lock{}, openLedger(client)}}, nil
+	address := os.Getenv("FENCELOCK_TEST_HTTP")
+	if address == "" {
+		address = endpoints[:strings.LastIndex(endpoints, ":")+1] + "3364"
+	}
+	return &Node{Endpoints: endpoints, running: &running{client, address, map[string]*fencelock.Lock{}, openLedger(client)}}, nil
 }
 
 func (r *running) send(verb, name string) error {
@@ -103,6 +114,19 @@ func (r *running) tokens(name string) (map[uint64]bool, error) {
 }
 
 func (r *running) forceRelease(name string, token uint64) error {
-	_, err := r.client.ForceRelease(context.Background(), name, token, "lost for a test")
+	body, _ := json.Marshal(map[string]any{"name": name, "token": token, "by": "test-node", "reason": "lost for a test"})
+	direct := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+	response, err := direct.Post("http://"+r.http+"/v1/AdminService/ForceRelease", "application/json", bytes.NewReader(body))
+	if err != nil {
+		return fmt.Errorf("cannot simulate the loss of %s: no HTTP answer from %s; set FENCELOCK_TEST_HTTP to the node's "+
+			"HTTP port: %w",
+			name, r.http, err)
+	}
+	defer response.Body.Close()
+	answer, _ := io.ReadAll(response.Body)
+	tokens, err := r.tokens(name)
+	if tokens[token] {
+		return fmt.Errorf("cannot simulate the loss of %s: %s", name, answer)
+	}
 	return err
 }

@@ -4,6 +4,8 @@ using.
 from __future__ import annotations
 
 import contextlib
+import json
+import os
 import threading
 from typing import Dict, List, Set
 
@@ -30,6 +32,7 @@ def _note_grant(client: Client, hold: Hold) -> None:
 class RunningNode:
     def __init__(self, endpoints: str):
         self._client = Client(endpoints, name="test-node", ttl=60, timeout=60)
+        self._http = os.environ.get("FENCELOCK_TEST_HTTP") or endpoints.rpartition(":")[0] + ":3364"
         self._holds: Dict[str, _lock.Lock] = {}
         self.clients = [self._client]
         self.taken: Dict[str, Set[int]] = {}  # The tokens that this process has been granted, by lock name.
@@ -87,4 +90,15 @@ class RunningNode:
         return {each.token for each in (*found.holders, *found.blockers) if each.kind != "reserved"}
 
     def _force_release(self, name: str, token: int) -> None:
-        self._client.force_release(name, token, "lost for a test")
+        from http.client import HTTPConnection, HTTPException  # Imported here, because the import is slow.
+
+        body = json.dumps({"name": name, "token": token, "by": "test-node", "reason": "lost for a test"})
+        try:
+            with contextlib.closing(HTTPConnection(self._http, timeout=60)) as http:
+                http.request("POST", "/v1/AdminService/ForceRelease", body, {"Content-Type": "application/json"})
+                answer = http.getresponse().read().decode()
+        except (HTTPException, OSError) as error:
+            raise Error(f"cannot simulate the loss of {name}: no HTTP answer from {self._http}; set "
+                        "FENCELOCK_TEST_HTTP to the node's HTTP port") from error
+        if token in self._tokens(name):
+            raise Error(f"cannot simulate the loss of {name}: {answer}")

@@ -56,7 +56,7 @@ class RunningNode(OwnNode):
     @classmethod
     def setUpClass(cls):
         cls.dev = cls.enterClassContext(Dev(1))
-        cls.settings = {"TEST_NODE": cls.dev.nodes[1]["grpc"]}
+        cls.settings = {"TEST_NODE": cls.dev.nodes[1]["grpc"], "TEST_HTTP": cls.dev.nodes[1]["http"]}
         super().setUpClass()
 
     def test_another_program_keeps_a_name_that_the_test_had_before(self):

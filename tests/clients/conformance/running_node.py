@@ -11,7 +11,7 @@ endpoints, peer, http = (f"127.0.0.1:{port}" for port in free_ports(3))
 with tempfile.TemporaryDirectory() as directory, \
         Daemon("--node-id", "1", "--dir", f"{directory}/data", "--bootstrap", "--listen", endpoints, "--peer-listen",
                peer, "--peer", f"1={peer}", "--http-listen", http) as daemon, \
-        Interpreter(sys.argv[1:], environment(BIN=directory, TEST_NODE=endpoints)) as interpreter:
+        Interpreter(sys.argv[1:], environment(BIN=directory, TEST_NODE=endpoints, TEST_HTTP=http)) as interpreter:
     daemon.await_ready()
     node = interpreter("node").ok()
     node.result.has(endpoints=endpoints)
@@ -28,4 +28,6 @@ with tempfile.TemporaryDirectory() as directory, \
     node("hold", name=NAME).ok()
     node("close").ok()
     client("acquire", name=NAME, wait=0).ok()
+    with Interpreter(sys.argv[1:], environment(BIN=directory, TEST_NODE=endpoints, TEST_HTTP=endpoints)) as misled:
+        assert "FENCELOCK_TEST_HTTP" in misled("node").ok()("lose", name=NAME).answer()["message"]
     client("close").ok()

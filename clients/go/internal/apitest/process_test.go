@@ -77,6 +77,8 @@ func TestABackgroundReleaseSurvivesAnImmediateExit(t *testing.T) {
 
 func TestTheHelperOfARunningNodeFreesAHoldThatItHasLost(t *testing.T) {
 	t.Setenv("FENCELOCK_TEST_NODE", node.Endpoints)
+	// The test never uses this address. It is set because the default HTTP port may belong to another node.
+	t.Setenv("FENCELOCK_TEST_HTTP", node.Endpoints)
 	helper := fencelocktest.New(t)
 	for i, step := range []func(string) error{helper.Hold, node.Lose, helper.Free} {
 		if err := step(t.Name()); err != nil {

@@ -1,5 +1,12 @@
 package dev.fencelock;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.HttpURLConnection;
+import java.net.Proxy;
+import java.net.URI;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -11,6 +18,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /** Implements the commands of {@code fencelock test-node} for a node that is already running. */
@@ -25,11 +33,14 @@ final class RunningNode {
 
     private final Queue<Grant> grants = new ConcurrentLinkedQueue<>();
     private final Client client;
+    private final String http;
     private final Map<String, Lock> holds = new ConcurrentHashMap<>();
 
     RunningNode(String endpoints) {
         Duration minute = Duration.ofMinutes(1);
         client = new Client(new ClientOptions().endpoints(endpoints).name("test-node").ttl(minute).timeout(minute));
+        String given = System.getenv().getOrDefault("FENCELOCK_TEST_HTTP", "");
+        http = given.isEmpty() ? endpoints.replaceFirst(":\\d+$", ":3364") : given;
         OPEN.add(this);
     }
 
@@ -93,12 +104,38 @@ final class RunningNode {
     }
 
     private void end(String name, List<Long> held) {
-        held.forEach(token -> client.forceRelease(name, token, "lost for a test"));
+        String escaped = name.chars().mapToObj(unit -> "\\u%04x".formatted(unit)).collect(Collectors.joining());
+        for (long token : held) {
+            int status = forceRelease("{\"name\": \"" + escaped + "\", \"token\": " + token
+                + ", \"by\": \"test-node\", \"reason\": \"lost for a test\"}");
+            if (tokens(name).contains(token))
+                throw new IllegalStateException("cannot simulate the loss of " + name + ": " + http
+                    + " answered with status " + status);
+        }
     }
 
     private List<Long> tokens(String name) {
         Inspection found = client.inspect(name);
         return Stream.concat(found.holders().stream(), found.blockers().stream())
             .filter(each -> each.kind() != HolderDetails.Kind.RESERVED).map(HolderDetails::token).toList();
+    }
+
+    private int forceRelease(String body) {
+        try {
+            var request = (HttpURLConnection) URI.create("http://" + http + "/v1/AdminService/ForceRelease").toURL()
+                .openConnection(Proxy.NO_PROXY);
+            request.setRequestProperty("Content-Type", "application/json");
+            request.setReadTimeout(60_000);
+            request.setDoOutput(true);
+            request.getOutputStream().write(body.getBytes(UTF_8));
+            int status = request.getResponseCode();
+            request.disconnect();
+            if (status < 0)
+                throw new IOException("the answer is not HTTP");
+            return status;
+        } catch (IOException error) {
+            throw new UncheckedIOException("no HTTP answer from " + http + "; set FENCELOCK_TEST_HTTP to the node's HTTP port",
+                error);
+        }
     }
 }
