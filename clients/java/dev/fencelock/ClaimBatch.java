@@ -36,7 +36,8 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
      *     driver splits the text: see {@link MarkedTransaction}.
      */
     void sendToPostgresql(Fence.Executor executor, Past past, String script) throws SQLException {
-        boolean binds = executor instanceof PreparingExecutor && claims.size() <= BOUND_CLAIMS_MAX;
+        boolean prepares = executor instanceof PreparingExecutor own && !PostgresqlDriver.savesAutomatically(own.connection());
+        boolean binds = prepares && claims.size() <= BOUND_CLAIMS_MAX;
         var calls = new ArrayList<String>();
         var values = new ArrayList<Object>();
         if (limit != null) {
@@ -58,8 +59,8 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
             calls.add("set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)");
         String sql = script.formatted("SELECT ARRAY[" + String.join(" IS NULL, ", calls) + " IS NULL]");
         try {
-            if (executor instanceof PreparingExecutor preparing)
-                preparing.execute(sql, values.toArray());
+            if (prepares)
+                ((PreparingExecutor) executor).execute(sql, binds ? values.toArray() : new Object[0]);
             else
                 executor.execute(sql);
         } catch (SQLException | RuntimeException error) {

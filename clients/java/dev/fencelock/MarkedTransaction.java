@@ -40,8 +40,8 @@ final class MarkedTransaction {
         this.store = store;
         this.connection = connection;
         this.executor = new PreparingExecutor(connection);
-        this.splitsTexts =
-            store == Dialect.POSTGRESQL && "PostgreSQL JDBC Driver".equals(connection.getMetaData().getDriverName());
+        this.splitsTexts = store == Dialect.POSTGRESQL && "PostgreSQL JDBC Driver".equals(connection.getMetaData().getDriverName())
+            && !PostgresqlDriver.savesAutomatically(connection);
         // MySQL's kit checks this together with the claims. But that is too late if we turn auto-commit off first,
         // because turning it on again would commit the application's transaction.
         if (store != Dialect.MYSQL || connection.getAutoCommit())
@@ -71,6 +71,9 @@ final class MarkedTransaction {
     /** Throws if the work has ended the transaction early, and checks the shared claims again. */
     void finish(List<Claim> shared, Duration limit) throws SQLException {
         try {
+            // Pgpool-II would answer the statements below by closing the connection.
+            if (store == Dialect.POSTGRESQL && PostgresqlDriver.isInFailedTransaction(connection))
+                throw new SQLException("the transaction is aborted", IN_FAILED_SQL_TRANSACTION);
             if (splitsTexts)
                 finishInPostgresql(shared, limit);
             else if (!isMarkedByKit)
@@ -116,22 +119,10 @@ final class MarkedTransaction {
     }
 
     private void finishInPostgresql(List<Claim> shared, Duration limit) throws SQLException {
-        if (hasFailed()) // Pgpool-II would answer the statements below by closing the connection.
-            throw new SQLException("the transaction is aborted", IN_FAILED_SQL_TRANSACTION);
         String commit = commitsWithCheck() ? "; COMMIT" : "";
         if (shared.isEmpty())
             executor.executePrepared(RELEASE_MARK + commit);
         else
             new ClaimBatch(shared, limit).sendToPostgresql(executor, Past.NOTHING, RELEASE_MARK + "; %s" + commit);
-    }
-
-    /** Asks PostgreSQL's driver for the server's last status. */
-    private boolean hasFailed() {
-        try {
-            Connection real = connection.unwrap(Connection.class);
-            return real.getClass().getMethod("getTransactionState").invoke(real).toString().equals("FAILED");
-        } catch (ReflectiveOperationException | SQLException | RuntimeException hiddenByPool) {
-            return false;
-        }
     }
 }

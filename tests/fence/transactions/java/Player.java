@@ -32,6 +32,8 @@ public class Player {
     static final Map<String, String> URLS = Map.of("postgresql", "jdbc:postgresql://127.0.0.1:%s/%s?user=fencelock",
         "mysql", "jdbc:mariadb://127.0.0.1:%s/%s?user=root", "sqlite", "jdbc:sqlite:%s/%s",
         "h2", "jdbc:h2:tcp://127.0.0.1:%s/mem:%s");
+    static final Map<String, String> URL_OPTIONS = Map.of("prepared", "&useServerPrepStmts=true",
+        "autosave", "&autosave=conservative");
     static final Map<String, Client> clients = new HashMap<>();
     static final Map<String, Lock> locks = new HashMap<>();
     static final Map<Lock, FencedLock> plainLocks = new HashMap<>();
@@ -156,7 +158,7 @@ public class Player {
         if (own != null)
             own.close();
         driver = name;
-        dataSource = new DriverManagerDataSource(url + (name.equals("prepared") ? "&useServerPrepStmts=true" : ""));
+        dataSource = new DriverManagerDataSource(url + URL_OPTIONS.getOrDefault(name, ""));
         own = dataSource.getConnection();
         own.setAutoCommit(!driver.equals("manual"));
     }
@@ -206,14 +208,14 @@ public class Player {
         switch (store == null && driver.equals("source") ? "connection" : driver) { // H2 has no FenceStore
             case "spring" -> SpringFence.fence(fence);
             case "prepared" -> fence.claim(Player::executePrepared, store);
-            case "autocommit", "manual" -> fence.claim(own);
+            case "autocommit", "manual", "autosave" -> fence.claim(own);
             case "connection" -> fence.claim(DataSourceUtils.getConnection(dataSource));
             default -> fence.claim(new JdbcTemplate(dataSource)::execute, store);
         }
     }
 
     static void transact() throws IOException {
-        boolean usesOwn = driver.equals("autocommit") || driver.equals("manual");
+        boolean usesOwn = driver.equals("autocommit") || driver.equals("manual") || driver.equals("autosave");
         var source = usesOwn ? new SingleConnectionDataSource(own, true) : dataSource;
         IOException failure = new TransactionTemplate(new DataSourceTransactionManager(source)).execute(status -> {
             try {
@@ -410,10 +412,17 @@ public class Player {
         });
     }
 
+    static Fence fenceWithNames(int first, int count) {
+        return count == 1 ? Fence.of("many/" + first, 1)
+            : fenceWithNames(first, count / 2).and(fenceWithNames(first + count / 2, count - count / 2));
+    }
+
     /** The result of the work is returned, the auto-commit mode is kept, and join() needs a transaction. */
     static String habits(Fence fence) throws SQLException {
         if (fence.call(own, connection -> 7) != 7 || own.getAutoCommit() == driver.equals("manual"))
             return "the result or the auto-commit mode has changed";
+        if (store == FenceStore.POSTGRESQL && fenceWithNames(0, 10_001).call(own, connection -> 7) != 7)
+            return "a fence with too many names for parameters has no result";
         try (Connection connection = dataSource.getConnection()) {
             fence.join(connection);
             return "join() passes in auto-commit mode";

@@ -10,5 +10,6 @@ PLAIN = [("connection", PG + MY), ("source", PG)]
 CLAIMING = [("spring", ALL, []), ("source", ALL, []), ("prepared", PG + MY, [])]
 ROUND_TRIPS = {
     ("autocommit", "postgresql"): (1, 1), ("manual", "postgresql"): (1, 1),
+    ("autosave", "postgresql"): (3, 1),
     ("autocommit", "mysql"): (3, 1), ("manual", "mysql"): (2, 1),
 }
