@@ -395,6 +395,15 @@ TEST_WITH(a_node_with_credentials_but_no_rules_needs_no_leader_for_strangers, st
     assert_false(describe_stale(&r->rig)->is_finished);
 }
 
+/* The secret may have been removed, and a node that has not applied any rules would answer. */
+TEST_WITH(a_gateway_that_knows_no_rules_serves_no_stale_read_for_a_secret, struct rights *r)
+{
+    rig_restart(&r->rig, &config);
+    assert_ended(describe_stale(&r->rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    hear_leader(&r->rig);
+    assert_false(describe_stale(&r->rig)->is_finished);
+}
+
 TEST_WITH(an_open_cluster_serves_stale_reads_without_a_leader, struct rights *r)
 {
     rig_authorization = NULL;
@@ -441,9 +450,6 @@ TEST_WITH(a_call_whose_secret_was_ignored_is_not_denied_for_good, struct rights 
     struct fl_rpc_call *call;
 
     rig_restart(rig, &config);
-    call = describe_stale(rig);
-    deny(rig, FL_REQ_DESCRIBE, FL_REPLY_UNAUTHENTICATED);
-    assert_ended(call, FL_RPC_UNAVAILABLE, "NODE_STARTING");
     hear_leader(rig);
     call = acquire(rig);
     push_rules(rig, "serial 1\npayments all *");
