@@ -52,7 +52,7 @@ class Top(unittest.TestCase):
         bed = self.enterContext(Bed(nodes=1))
         bed.leader()
         shown = shown_on_terminal([TOOL, "top", "--iterations", "1"], bed.environment(), 30, 60)
-        self.assertIn("Notice: no access rules: any\r\nclient has full access", shown)
+        self.assertIn("Notice: no access rules: any\r\nadmitted client has full\r\naccess", shown)
 
     def test_each_grant_counts_in_one_update(self):
         bed = self.enterContext(Bed(nodes=1))
