@@ -34,7 +34,8 @@ class Outages(Secured):
 
     def test_without_a_leader_a_secret_opens_only_the_status(self):
         stub = self.stub("payments")
-        stub.Describe(name="payments/1", stale_ok=True)
+        wait_for(lambda: error_of(lambda: stub.Describe(name="payments/1", stale_ok=True))[0].name == "OK",
+                 "node 1 to apply the document, which its gateway may get from the leader first")
         self.bed.kill(2, 3)
         wait_for(lambda: error_of(lambda: stub.Describe(name="payments/1", stale_ok=True))[1] == "NO_LEADER", "the end")
         self.assertEqual(self.stub("ops").Status().nodes[0].node_id, 1)
