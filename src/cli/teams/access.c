@@ -145,8 +145,8 @@ static int import(const struct access_command *o)
             "warning: this document gives every client full access. Add an administrator with "
             "\"fencelock team add NAME --admin\" and your teams, and then remove the rules "
             "for * and anonymous with \"fencelock access apply\". Until then, keep "
-            "trusted_network: with rules = cluster and without it, a port beyond loopback refuses "
-            "clients that have no secret or certificate");
+            "trusted_network set. If you remove it and set rules = cluster, ports beyond loopback "
+            "refuse clients that have no secret or certificate");
     fputs(o->is_dry_run
               ? "The import begins format level 7, which ends the roll-back to earlier releases.\n"
               : "The cluster now has format level 7, so it cannot be rolled back to earlier "
