@@ -6,6 +6,7 @@ import contextlib
 import copy
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -17,6 +18,7 @@ from databases import connect_to_postgresql
 from frameworks.read_replica.standby import Standby
 from rig import free_port, wait_for
 
+PAGE = pathlib.Path(__file__).parents[3] / "clients/transactions.md"
 COUNT = "SELECT count(*) FROM payment"
 OPEN_TRANSACTIONS = "SELECT count(*) FROM pg_stat_activity WHERE state ~ '^idle in transaction'"
 # With these weights, each read that Pgpool-II may balance goes to the standby.
@@ -48,32 +50,41 @@ health_check_period = 0
 class Pgpool(contextlib.ExitStack):
     def __init__(self, database):
         super().__init__()
-        self.port, self.primary = free_port(), database.address
+        self.primary = database.address
         self.standby = Standby(types.SimpleNamespace(server=database.server, sql=lambda sql: [database.query(sql)]))
 
     def __enter__(self):
         with contextlib.ExitStack() as stack:
             stack.enter_context(self.standby).catch_up_and_pause()
+            self.port = stack.enter_context(self.serving())
+            self.push(stack.pop_all())
+        return self
+
+    @contextlib.contextmanager
+    def serving(self, setting=""):
+        """Runs a Pgpool-II in front of the two servers, and yields its port."""
+        port = free_port()
+        with contextlib.ExitStack() as stack:
             directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="fl-pgpool-")))
             (directory / "pcp.conf").touch()
             (directory / "pgpool.conf").write_text(CONFIGURATION.format(
-                port=self.port, directory=directory, primary=self.primary, standby=self.standby.port))
+                port=port, directory=directory, primary=self.primary, standby=self.standby.port) + setting + "\n")
             program = shutil.which("pgpool", path=os.environ["PATH"] + ":/usr/sbin") or "pgpool"
             process = stack.enter_context(subprocess.Popen(
                 [program, "-n", "-f", directory / "pgpool.conf", "-F", directory / "pcp.conf"]))
             stack.callback(process.send_signal, signal.SIGINT)  # This does not wait for the clients.
-            wait_for(self.answers, "Pgpool-II")
-            self.push(stack.pop_all())
-        return self
+            wait_for(lambda: answers(port), "Pgpool-II")
+            yield port
 
     def await_end_of_transactions(self):
         self.standby.wait_until(f"({OPEN_TRANSACTIONS}) = 0")
 
-    def answers(self):
-        with contextlib.suppress(psycopg2.OperationalError):
-            connect_to_postgresql(self.port).close()
-            return True
-        return False
+
+def answers(port):
+    with contextlib.suppress(psycopg2.OperationalError):
+        connect_to_postgresql(port).close()
+        return True
+    return False
 
 
 class Steps:
@@ -81,8 +92,11 @@ class Steps:
 
     def setUp(self):
         super().setUp()
+        self.connect_to(self.pooler.port)
+
+    def connect_to(self, port):
         pooled = copy.copy(self.database)
-        pooled.address = str(self.pooler.port)
+        pooled.address = str(port)
         self.player.open(self.driver, pooled)
         self.addCleanup(self.player.open, self.driver, self.database)
 
@@ -115,6 +129,25 @@ class ClaimCases(Steps):
 
     def test_a_transaction_reads_the_primary_after_its_claim(self):
         self.assert_reads_the_primary(lambda keys: [["transaction"], ["claim", keys, ""]])
+
+
+class SavepointCases(Steps):
+    def assert_count_after_a_savepoint(self, count):
+        self.database.query("INSERT INTO payment VALUES (1)")
+        self.expect("working", "transaction")
+        self.expect("ok", "claim", "a", "")
+        self.expect("ok", "sql", "SAVEPOINT nested")
+        self.expect("ok", "sql", "ROLLBACK TO SAVEPOINT nested")
+        self.expect(count, "read", COUNT)
+        self.expect("ok", "return")
+
+    def test_control_by_default_a_read_after_a_savepoint_goes_to_the_standby(self):
+        self.assert_count_after_a_savepoint("0")
+
+    def test_the_pages_setting_keeps_that_read_on_the_primary(self):
+        setting, = re.findall(r"Set `(disable_load_balance_on_write = \w+)`", PAGE.read_text())
+        self.connect_to(self.enterContext(self.pooler.serving(setting)))
+        self.assert_count_after_a_savepoint("1")
 
 
 class FencedCases(Steps):

@@ -337,7 +337,8 @@ def trips_plan(language):
 def pgpool_plan(language):
     for (driver, name), (added, _) in plans.of(language).ROUND_TRIPS.items():
         if name == "postgresql":
-            yield driver, name, [behind_pgpool.ClaimCases] + [behind_pgpool.FencedCases] * (added is not None), []
+            cases = [behind_pgpool.ClaimCases] + [behind_pgpool.FencedCases] * (added is not None)
+            yield driver, name, cases + [behind_pgpool.SavepointCases] * (language == "python"), []
 
 
 def pgbouncer_plan(language):
