@@ -171,7 +171,7 @@ async function pipelineModeKeepsTheRefusals(database) {
 /** The last check travels with the COMMIT. The outcome is unknown only if the server may have received both. */
 async function theOutcomeOfAFailedCommitIsKnownWherePossible(database) {
   const client = new Client(), ended = (own) => new Promise((resolve) => { own.once("end", resolve); });
-  const idle = (tx) => tx.query("SET idle_in_transaction_session_timeout = 1");
+  const idle = (tx, ms) => tx.query(`SET idle_in_transaction_session_timeout = ${ms}`);
   const failAtCommit = "CREATE TEMP TABLE t (a int UNIQUE INITIALLY DEFERRED); INSERT INTO t VALUES (1), (1)";
   const pauseUntilEnded = (own) => execFileSync(process.execPath, ["-e", `
     const other = new (require(${JSON.stringify(require.resolve("pg"))}).Client)(${JSON.stringify(addressOf(own))});
@@ -180,8 +180,9 @@ async function theOutcomeOfAFailedCommitIsKnownWherePossible(database) {
       await other.end();
     });`]);
   for (const [commit, message, work] of [
-    ["not_committed", /not queryable/, (own) => Promise.all([ended(own), idle(own)])],
-    ["unknown", /idle-in-transaction/, (own) => idle(own).then(() => pauseUntilEnded(own))],
+    ["not_committed", /not queryable/, (own) => Promise.all([ended(own), idle(own, 1)])],
+    // After a short timeout, a busy process would read the error together with the answer, before the pause.
+    ["unknown", /idle-in-transaction/, (own) => idle(own, 2000).then(() => pauseUntilEnded(own))],
     ["unknown", /duplicate key/, (own) => own.query(failAtCommit)],
   ]) {
     const lock = await client.acquire("failed commit");
