@@ -22,6 +22,15 @@ function text(value, name) {
   return value;
 }
 
+/** What the JSON of a lease has in place of its ID. */
+const HIDDEN_ID = "(hidden)";
+
+/** @param {unknown} value @param {string} name */
+function leaseId(value, name) {
+  if (value !== HIDDEN_ID) return text(value, name);
+  throw new TypeError(`${name} is a secret, which JSON.stringify(lock) hides: copy lock.leaseId by name`);
+}
+
 /** @param {unknown} value @param {string} name */
 function file(value, name) {
   if (value instanceof URL) return fileURLToPath(value);
@@ -195,5 +204,5 @@ function members(names, defaults) {
 
 module.exports = {
   text, file, endpoints, time, milliseconds, wait, lease, count, permits, take, flag, listener, signal, options,
-  members, minHold, lockDelay,
+  members, minHold, lockDelay, leaseId, HIDDEN_ID,
 };

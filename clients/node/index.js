@@ -65,7 +65,7 @@ class Client {
   }
 
   async releaseLease(name, leaseId) {
-    await this.#session.request(lib.fl_release_lease_async, [text(name, "name"), text(leaseId, "leaseId")]);
+    await this.#session.request(lib.fl_release_lease_async, [text(name, "name"), check.leaseId(leaseId, "leaseId")]);
   }
 
   async forceRelease(name, token, reason) {

@@ -237,6 +237,10 @@ test("a lease refuses progress(), and keeps its ID out of logs", async () => {
   assert.throws(() => lease.progress(), /call extend\(\), or skip this call if lock.leaseId/);
   for (const text of [JSON.stringify(lease), inspect({ ...lease }), inspect(lease), String(lease)])
     assert(!text.includes(lease.leaseId), text);
+  const { leaseId, name } = JSON.parse(JSON.stringify(lease));
+  assert.equal(name, "secret");
+  await assert.rejects(client.acquire("secret", { leaseId }), /copy lock.leaseId by name/);
+  await assert.rejects(client.releaseLease("secret", leaseId), /copy lock.leaseId by name/);
   await client.releaseLease("secret", lease.leaseId);
   await client.withLock("secret", (lock) => lock.leaseId || lock.progress());
 });
