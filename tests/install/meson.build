@@ -55,6 +55,10 @@ test('kubernetes_denials', python,
     env: rig_environment,
     depends: [fencelock_tool, fencelockd],
     suite: ['install', 'long'], protocol: 'exitcode', timeout: 1000)
+test('kustomize', python,
+    args: [files('kubernetes/kustomize.py')],
+    env: rig_environment,
+    suite: ['install', 'long'], protocol: 'exitcode', timeout: 600)
 test('kubernetes_scheduling', python,
     args: [files('kubernetes/scheduling.py')],
     env: rig_environment,

@@ -81,7 +81,8 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-job
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-jobs}
 {{- /* Helm rolls back with the Jobs of the earlier revision, which would repeat a restore that had failed. So a revision
-       with a restore has a second pair of Jobs for rollbacks, which restore nothing. Argo CD ignores such hooks. */}}
+       with a restore has a second pair of Jobs for rollbacks, which restore nothing. Argo CD ignores such hooks,
+       and Kustomize leaves out what is marked as local. */}}
 {{- range $jobName := $restore.cluster | empty | ternary (list "check" "apply") (list "check" "apply" "recheck" "reapply") }}
 {{- $job := trimPrefix "re" $jobName }}
 {{- $isCheck := eq $job "check" }}
@@ -98,7 +99,7 @@ kind: Job
 metadata:
   name: {{ $name }}-{{ $jobName }}
   {{- if $isForRollback }}
-  {{- include "fencelock.metadata" (list $ (dict "helm.sh/hook" $rollbackHook)) | nindent 2 }}
+  {{- include "fencelock.metadata" (list $ (dict "helm.sh/hook" $rollbackHook "config.kubernetes.io/local-config" "true")) | nindent 2 }}
   {{- else if $isCheck }}
   {{- include "fencelock.earlyMetadata" $ | nindent 2 }}
     helm.sh/hook: {{ include "fencelock.checkHooks" $ }}{{ $alsoRollback }}
