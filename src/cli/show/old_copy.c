@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/alloc.h"
 #include "base/endpoint.h"
@@ -194,6 +195,15 @@ static void compare_endpoints(const struct cli_common *common, char *endpoints, 
     free(views);
 }
 
+/* Each client reads the file, and a named pipe would wait forever for a second writer. */
+static bool is_credential_piped(void)
+{
+    const char *path = getenv("FENCELOCK_CREDENTIAL_FILE");
+    struct stat file;
+
+    return path != NULL && stat(path, &file) == 0 && S_ISFIFO(file.st_mode);
+}
+
 void cli_report_old_copy(const struct cli_common *common, json_t *verdict)
 {
     const char *text =
@@ -201,7 +211,7 @@ void cli_report_old_copy(const struct cli_common *common, json_t *verdict)
     char why[FL_ENDPOINT_WHY_BYTES], *endpoints = NULL;
     bool needs_tls = false;
 
-    if (text != NULL &&
+    if (text != NULL && !is_credential_piped() &&
         fl_endpoints_read(text, FL_PORT_CLIENT, &endpoints, &needs_tls, why) == FL_OK &&
         strchr(endpoints, ',') != NULL)
         compare_endpoints(common, endpoints, needs_tls, verdict);

@@ -67,6 +67,14 @@ class Secrecy(Programs):
             self.assertEqual([status(header) for header in (secret, f"Digest {secret}", "Bearer idle")],
                              [401, 401, 403], path)
 
+    def test_status_reads_a_secret_from_a_named_pipe_only_once(self):
+        self.write("credentials", f"ops sha256:{digest('secret')}\n")
+        self.write("rules", "serial 1\nops all *\n")
+        endpoint = self.start(SMALL + RULES)[1]
+        self.call(TOOL, "run", "a", "--wait=1m", "--", "true", ENDPOINTS=endpoint, CREDENTIAL="secret")
+        self.call("sh", "-c", 'mkfifo pipe; echo secret >pipe & exec "$0" status', TOOL,
+                  ENDPOINTS=f"{endpoint},{endpoint.replace('127.0.0.1', 'localhost')}", CREDENTIAL_FILE="pipe")
+
     def test_no_log_answer_or_stored_file_has_a_secret(self):
         self.call(TOOL, "cert", "node-1", "--host=127.0.0.1")
         secret, unknown = (self.call(TOOL, "credential", "ops", "--add", file).stdout.strip()
