@@ -374,7 +374,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Gateways of cluster {{ $labels.job }} each reach a Redis of their own
-          description: No gateway grants or renews fast locks. `fencelock status` names the gateways.
+          description: No gateway grants or renews fast locks, unless Redis forbids INFO. `fencelock status` names the gateways.
           verdict: REDIS_NOT_SHARED
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#redis-does-not-serve-fast-locks
 

@@ -36,7 +36,7 @@ void fl_fast_link_store_prefixes(struct fl_fast_link *link);
  * whose nodes may have any names. */
 bool fl_fast_link_setting(const struct fl_fast_link *link, char text[FL_REDIS_SETTING_MAX + 1]);
 /* The servers at loopback addresses, as `local_servers` in protocol/message.h. 0: there is no such
- * address, or one of these servers does not say who it is. */
+ * address, or one of these servers is not ready. */
 uint64_t fl_fast_link_local_servers(const struct fl_fast_link *link);
 /* Tells a client how to reach the servers directly. */
 void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/assert.h"
 #include "base/log.h"
@@ -161,20 +162,32 @@ bool fl_fast_link_setting(const struct fl_fast_link *link, char text[FL_REDIS_SE
     return is_known;
 }
 
+static uint32_t hash_of_host(void)
+{
+    char host[128] = "";
+
+    (void)gethostname(host, sizeof host - 1);
+    return (uint32_t)fl_fast_hash_of(fl_str_from(host));
+}
+
 uint64_t fl_fast_link_local_servers(const struct fl_fast_link *link)
 {
     struct fl_fast_server server;
     uint32_t names = 0, ids = 0;
+    bool lacks_id = false;
 
     for (size_t i = 0; fl_fast_server(link->fast, i, &server); i++) {
         if (!server.is_local)
             continue;
-        if (!server.is_ready || server.run_id == 0)
+        if (!server.is_ready)
             return 0;
         names += (uint32_t)fl_fast_hash_of(fl_str_from(server.name));
         ids += (uint32_t)server.run_id;
+        lacks_id |= server.run_id == 0;
     }
-    return (uint64_t)names << 32 | ids;
+    if (lacks_id)
+        return FL_REDIS_BY_HOST | (uint64_t)names << 32 | hash_of_host();
+    return ~FL_REDIS_BY_HOST & ((uint64_t)names << 32 | ids);
 }
 
 void fl_fast_link_announce(const struct fl_fast_link *link, struct fl_arena *arena,

@@ -16,7 +16,8 @@ struct fl_verdict_facts {
     uint64_t now_s; /* The current Unix time. */
     bool has_rules; /* that keep anything from a client without an identity */
     bool is_moving;
-    bool is_unplaced; /* There is a placement table, but it does not list this cluster. */
+    bool is_redis_unshared; /* The leader has told the gateways to refuse fast locks. */
+    bool is_unplaced;       /* There is a placement table, but it does not list this cluster. */
     struct fl_redis_fault {
         const char *server, *why;
         bool is_unreachable; /* If this is false, the server answers, but refuses fast locks. */

@@ -117,8 +117,9 @@ TEST(local_servers_are_identified_all_together_or_not_at_all)
     servers[2].run_id = 7;
     both = fl_fast_link_local_servers(&fast_link);
     assert_int_equal((uint32_t)both, 5 + 7);
+    assert_false(both & FL_REDIS_BY_HOST);
     servers[2].run_id = 0;
-    assert_int_equal(fl_fast_link_local_servers(&fast_link), 0);
+    assert_int_equal(fl_fast_link_local_servers(&fast_link) >> 32, (both | FL_REDIS_BY_HOST) >> 32);
     servers[2].run_id = 7;
     servers[2].is_ready = false;
     assert_int_equal(fl_fast_link_local_servers(&fast_link), 0);

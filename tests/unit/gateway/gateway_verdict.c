@@ -271,6 +271,15 @@ TEST_WITH(a_majority_is_lost_only_if_too_many_voters_run_empty, struct rig *rig)
     assert_non_null(strstr(first_problem(rig), "no leader can be reached"));
 }
 
+TEST_WITH(unshared_redis_says_whether_fast_locks_are_refused, struct rig *rig)
+{
+    rig->nodes[0]->unshared_redis = "node 1 and node 2";
+    expect_verdict(rig, "warning; 5 of 5 voters; REDIS_NOT_SHARED");
+    assert_non_null(strstr(first_problem(rig), "grant the same fast locks twice"));
+    rig->facts.is_redis_unshared = true;
+    assert_non_null(strstr(first_problem(rig), "all gateways refuse"));
+}
+
 static const char *first_step(struct rig *rig)
 {
     Fencelock__V1__StatusResponse status = {.nodes = rig->nodes, .n_nodes = NODES};
