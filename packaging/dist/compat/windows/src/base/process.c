@@ -18,6 +18,7 @@ struct start {
 };
 
 static atomic_uint generation;
+static atomic_bool is_exiting;
 
 BOOL WINAPI DllMain(HINSTANCE module, DWORD event, void *reserved);
 
@@ -84,9 +85,15 @@ unsigned fl_process_generation(void)
     return atomic_load_explicit(&generation, memory_order_relaxed);
 }
 
-void fl_process_end_generation(void)
+void fl_process_begin_exit(void)
 {
+    atomic_store(&is_exiting, true);
     atomic_fetch_add(&generation, 1);
+}
+
+bool fl_process_is_exiting(void)
+{
+    return atomic_load(&is_exiting);
 }
 
 void fl_open_standard_descriptors(void)
