@@ -1,5 +1,6 @@
 """Test support for an application with guarded tables. Copy this file, and import your own client."""
 import contextlib
+import re
 
 from django.db import connection, transaction
 from django.test import TestCase
@@ -10,7 +11,7 @@ from shop.locks import client
 
 END_BYPASS = "DELETE FROM fencelock.bypass WHERE bypassed_in = txid_current();"
 END_CLAIMS = END_BYPASS + "UPDATE fencelock.fence SET checked_in = 0 WHERE checked_in = txid_current();"
-TRANSACTION_PROBE = "SAVEPOINT fencelock"  # how claim() checks that a transaction is open
+CLAIM = re.compile(r"ARRAY\[.*fencelock\.(claim|check_shared)\(")  # in the statement that claim() sends
 
 
 def execute_unlogged(sql):
@@ -36,7 +37,7 @@ def ending_claims(test_depth):
     claims wherever production would commit: between the statements and atomic blocks at the test's top level. It also
     refuses a claim() there, which would have no transaction in production."""
     def end_claims_at_top_level(execute, sql, *arguments):
-        if len(connection.savepoint_ids) == test_depth and str(sql).startswith(TRANSACTION_PROBE):
+        if len(connection.savepoint_ids) == test_depth and CLAIM.search(str(sql)):
             raise FenceError("a claim outside atomic() protects nothing", reason="NO_TRANSACTION")
         if len(connection.savepoint_ids) == test_depth and not str(sql).startswith("ROLLBACK"):
             execute_unlogged(END_CLAIMS)
