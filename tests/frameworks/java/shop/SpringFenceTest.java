@@ -136,7 +136,8 @@ public class SpringFenceTest {
             assertThrows(LockLost.class, () -> transact(() -> {
                 SpringFence.fence(lock);
                 account().balance = 1;
-                asAnotherProcess("SELECT fencelock.claim('rates', " + (lock.token() + 1) + ")");
+                // A claim would wait for this transaction, except in MySQL or with an older kit.
+                asAnotherProcess("INSERT INTO fencelock.fence (resource, token) VALUES ('rates', " + (lock.token() + 1) + ")");
             }));
         }
         assertBalance(100);
@@ -185,8 +186,9 @@ public class SpringFenceTest {
         transact(() -> {
             for (int i = 1; i <= 20; i++)
                 SpringFence.fence(Fence.of("prepared/" + i, i));
-            assertEquals(List.of("SELECT fencelock.claim($1, $2)"), jdbc.queryForList(
-                "SELECT statement FROM pg_prepared_statements WHERE statement LIKE '%fencelock%'", String.class));
+            assertEquals(List.of("fencelock.claim($3, $4)"), jdbc.queryForList(
+                "SELECT substring(statement FROM 'fencelock.claim[(].*?[)]') FROM pg_prepared_statements "
+                    + "WHERE statement LIKE '%fencelock%'", String.class));
         });
     }
 }
