@@ -76,7 +76,8 @@ async def send_to_postgresql(execute: Execute, claims: List[Claim], frame: Frame
             calls.insert(0, "set_config('fencelock.several', 'on', true)")  # A timeout then names its resource.
         calls = [POSTGRESQL.set_limit.format(ms=limit_ms), *calls, POSTGRESQL.restore_limit]
     elements = ", ".join([*frame.first, *(f"{call} IS NULL" for call in calls), *frame.last])
-    text = f"SELECT ARRAY[{elements}]"
+    # For an array as the result, asyncpg prepares a query of its own, whose name collides behind PgBouncer.
+    text = f"SELECT cardinality(ARRAY[{elements}])"
     try:
         await execute(Bound(text, values) if values else text)
     except Exception as error:

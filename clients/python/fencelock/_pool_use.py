@@ -35,11 +35,11 @@ def expecting_use(connection: Any) -> Iterator[None]:
 
     event, engine = import_module("sqlalchemy.event"), connection.engine
     block, outer = _Block(engine.pool), _blocks.get()
-    while hasattr(engine, "_proxied"):  # The engine came from execution_options().
-        engine = engine._proxied
-    # The listener stays, because SQLAlchemy cannot remove it while other threads run statements.
-    if not event.contains(engine, "before_cursor_execute", _note_statement):
-        event.listen(engine, "before_cursor_execute", _note_statement)
+    # SQLAlchemy cannot change the listeners of an event while other threads run them. So these listeners stay, and
+    # they avoid `before_cursor_execute`, where tracing and logging have theirs.
+    for name in "do_execute", "do_executemany", "do_execute_no_params":
+        if not event.contains(engine.dialect, name, _note_statement):
+            event.listen(engine.dialect, name, _note_statement)
     try:
         event.listen(connection, "before_cursor_execute", note_use)
     except import_module("sqlalchemy.exc").InvalidRequestError:
@@ -51,13 +51,15 @@ def expecting_use(connection: Any) -> Iterator[None]:
         _blocks.set(outer)
     if block.has_used_pool and not block.has_used_connection:
         raise FenceError("your code did not use the fenced connection, but another one, whose statements are not "
-                         "protected: use the connection or session from `with fenced(...) as`",
+                         "protected: use the connection or session from `with fenced(...) as`. If you use only its "
+                         "driver's cursor, also execute `SELECT 1` on it",
                          reason="OTHER_CONNECTION")
     if not block.has_used_connection:
         warnings.warn("your code did not use the connection or session from `with fenced(...) as`: statements on "
                       "other connections are not protected", FenceWarning)
 
 
-def _note_statement(connection: Any, *_: Any) -> None:
-    for block in _blocks.get():
-        block.has_used_pool |= connection.engine.pool is block.pool
+def _note_statement(*arguments: Any) -> None:
+    context = arguments[-1]
+    for block in _blocks.get() if context is not None else ():
+        block.has_used_pool |= context.root_connection.engine.pool is block.pool

@@ -607,6 +607,23 @@ def work_that_uses_the_pool_instead_of_its_connection_is_refused(driver, _, lock
         session.add(driver.Invoice(id="new"))
 
 
+@habit("sqlalchemy-session")
+def the_first_fence_on_an_engine_disturbs_no_statement_in_a_listener(driver, _, lock):
+    """The listener stands for another thread, which is in the listener of a tracer."""
+    def fence_once(*_):
+        if waiting:
+            with fenced(engine, waiting.pop()) as connection:
+                connection.exec_driver_sql("SELECT 1")
+
+    engine, waiting = sqlalchemy.create_engine(driver.engine.url), []
+    sqlalchemy.event.listen(engine, "before_cursor_execute", fence_once)
+    with engine.connect() as other:
+        waiting.append(lock)
+        other.exec_driver_sql("SELECT 1")
+    expect.assertEqual(waiting, [])
+    engine.dispose()
+
+
 @habit("sqlalchemy-async")
 async def a_task_that_uses_the_pool_instead_of_its_connection_is_refused(driver, _, lock):
     with refused("OTHER_CONNECTION", "did not use"):
@@ -686,3 +703,16 @@ async def the_prepared_statements_of_claims_do_not_pile_up(driver, _, _lock):
             await fencelock.aio.claim(connection, types.SimpleNamespace(name="often", token=token))
         prepared = await connection.exec_driver_sql("SELECT count(*) FROM pg_prepared_statements")
         expect.assertLess(prepared.scalar(), 150)
+
+
+@habit("sqlalchemy-async")
+async def a_claim_makes_asyncpg_look_up_no_type(driver, _, lock):
+    """That query ignores the engine's names for prepared statements, and would collide behind PgBouncer."""
+    engine = sqlalchemy.ext.asyncio.create_async_engine(driver.engine.url)
+    look_ups = "SELECT count(*) FROM pg_prepared_statements WHERE statement ~ '^WITH RECURSIVE typeinfo'"
+    async with fenced(engine, lock) as connection:
+        await fencelock.aio.claim(connection, lock)
+        expect.assertEqual((await connection.exec_driver_sql(look_ups)).scalar(), 0)
+        await connection.exec_driver_sql("SELECT ARRAY[true]")  # the control
+        expect.assertEqual((await connection.exec_driver_sql(look_ups)).scalar(), 1)
+    await engine.dispose()
