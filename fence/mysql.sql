@@ -51,6 +51,8 @@ DELIMITER //
 
 -- ---- Loading over an earlier version ----
 
+-- During a load, old procedures call new ones. So a procedure never changes its parameters.
+--
 -- MariaDB replaces a procedure and keeps its grants. MySQL can only drop it, and its grants with it.
 -- So only MySQL runs the comments that begin with !80000, and only MariaDB those with M!.
 -- DO 0 stands in for an empty statement, which a driver cannot send among others.
@@ -226,26 +228,26 @@ END //
 -- A claim must not take the transaction's snapshot: after a later SELECT ... FOR UPDATE, a plain read
 -- would miss the commit for which it waited. So claims use only locking reads.
 --
--- This one fails with 1020 if there is a snapshot, and the locked row `the_key` has changed since.
--- A server that lacks the variable cannot even parse it, and sets only `is_supported`.
+-- This one fails if there is a snapshot, and the locked row `the_key` has changed since. The server then
+-- rolls back the whole transaction. A server that lacks the variable cannot even parse it, and does nothing.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_check_snapshot */ /*M! DO 0 */ //
-/*!80000 CREATE PROCEDURE fencelock_check_snapshot(the_key VARBINARY(512), OUT is_supported BOOLEAN)
-    SQL SECURITY DEFINER SET is_supported = FALSE */
+/*!80000 CREATE PROCEDURE fencelock_check_snapshot(the_key VARBINARY(512)) SQL SECURITY DEFINER DO 0 */
 /*M! SET @fencelock_body = IF(
     EXISTS (SELECT 1 FROM information_schema.global_variables WHERE variable_name = 'innodb_snapshot_isolation'),
     'BEGIN
-        IF the_key IS NOT NULL THEN
-            SET STATEMENT innodb_snapshot_isolation = ON FOR
-                SELECT COUNT(*) INTO is_supported FROM fencelock_fence WHERE resource = the_key LOCK IN SHARE MODE;
-        END IF;
-        SET is_supported = TRUE;
+        DECLARE n_rows INT;
+        DECLARE EXIT HANDLER FOR 1020 CALL fencelock_refuse_snapshot();
+
+        SET STATEMENT innodb_snapshot_isolation = ON FOR
+            SELECT COUNT(*) INTO n_rows FROM fencelock_fence WHERE resource = the_key LOCK IN SHARE MODE;
     END',
-    'SET is_supported = FALSE') */ //
+    'DO 0') */ //
 /*!80000 DO 0 */ /*M! EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE PROCEDURE fencelock_check_snapshot(
-    the_key VARBINARY(512), OUT is_supported BOOLEAN) SQL SECURITY DEFINER ', @fencelock_body) */ //
+    the_key VARBINARY(512)) SQL SECURITY DEFINER ', @fencelock_body) */ //
 
 -- Fails if a slot of the resource has a higher token. A locking scan also locks the gap up to the next
--- row, where other resources insert theirs. So a row of our own ends the scan, and is then deleted.
+-- row, where other resources insert theirs. So a row of our own ends the scan. That row stays, because
+-- an insert waits for any reader that has locked the gap, which only a first claim should do.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_refuse_after_permit */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_refuse_after_permit(
     the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
@@ -261,7 +263,6 @@ BEGIN
             WHERE resource BETWEEN CONCAT(the_key, X'1F30') AND after_slots
                 AND (token > own_token OR resource = after_slots)
             ORDER BY resource LIMIT 1 FOR UPDATE;
-        DELETE FROM fencelock_fence WHERE resource = after_slots;
     END IF;
     IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
@@ -275,7 +276,6 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_lock_row(
     the_key VARBINARY(512), new_token BIGINT, OUT latest BIGINT UNSIGNED) SQL SECURITY DEFINER
 BEGIN
     DECLARE seen BIGINT;
-    DECLARE is_supported BOOLEAN;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
         CALL fencelock_refuse_if_stale(the_key, new_token);
         CALL fencelock_refuse_snapshot();
@@ -291,7 +291,6 @@ BEGIN
     IF seen = new_token AND latest = 0 THEN -- the row is new: no holder came before
         SET latest = NULL;
     END IF;
-    CALL fencelock_check_snapshot(the_key, is_supported);
 END //
 
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_row */ /*M! DO 0 */ //
@@ -326,8 +325,10 @@ BEGIN
     END IF;
     CALL fencelock_alias(the_resource, the_alias);
     CALL fencelock_lock_row(the_resource, new_token, latest);
+    CALL fencelock_check_snapshot(the_resource);
     IF the_alias IS NOT NULL THEN
         CALL fencelock_lock_row(the_alias, new_token, latest);
+        CALL fencelock_check_snapshot(the_alias);
         CALL fencelock_refuse_after_permit(the_alias, new_token);
     END IF;
     CALL fencelock_refuse_after_permit(the_resource, new_token);
@@ -363,7 +364,6 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
 BEGIN
     DECLARE the_alias BLOB;
     DECLARE seen BIGINT;
-    DECLARE is_supported BOOLEAN;
     DECLARE the_key VARBINARY(512) DEFAULT the_resource;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
@@ -384,7 +384,7 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32002,
             MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
     END IF;
-    CALL fencelock_check_snapshot(the_key, is_supported);
+    CALL fencelock_check_snapshot(the_key);
     CALL fencelock_refuse_after_permit(the_resource, own_token);
     UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_resource;
     IF the_alias IS NOT NULL THEN
@@ -433,12 +433,11 @@ BEGIN
     END IF;
 END //
 
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_share_row */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_share_row(
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_lock_row_shared */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_lock_row_shared(
     the_key VARBINARY(512), own_token BIGINT, OUT latest BIGINT UNSIGNED) SQL SECURITY DEFINER
 BEGIN
     DECLARE seen BIGINT;
-    DECLARE is_supported BOOLEAN;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
         CALL fencelock_refuse_if_stale(the_key, own_token);
@@ -458,8 +457,18 @@ BEGIN
     END IF;
     IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
-    ELSEIF seen IS NOT NULL THEN
-        CALL fencelock_check_snapshot(the_key, is_supported);
+    END IF;
+END //
+
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_share_row */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_share_row(
+    the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE latest BIGINT UNSIGNED;
+
+    CALL fencelock_lock_row_shared(the_key, own_token, latest);
+    IF latest IS NOT NULL THEN
+        CALL fencelock_check_snapshot(the_key);
     END IF;
 END //
 
@@ -470,7 +479,6 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
     the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
     DECLARE the_alias BLOB;
-    DECLARE latest BIGINT UNSIGNED;
 
     IF the_resource IS NULL OR own_token IS NULL OR own_token <= 0 THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
@@ -478,9 +486,9 @@ BEGIN
     END IF;
     CALL fencelock_require_one_server();
     CALL fencelock_alias(the_resource, the_alias);
-    CALL fencelock_share_row(the_resource, own_token, latest);
+    CALL fencelock_share_row(the_resource, own_token);
     IF the_alias IS NOT NULL THEN
-        CALL fencelock_share_row(the_alias, own_token, latest);
+        CALL fencelock_share_row(the_alias, own_token);
     END IF;
     CALL fencelock_warn_of_autocommit();
 END //
@@ -501,22 +509,21 @@ BEGIN
     CALL fencelock_claim(the_key, new_token);
 END //
 
--- A claim or shared check that refuses an outdated snapshot on every server. Where it takes a plain
--- read to find that out, it compares `checks`, which each transaction of a holder changes. That read
--- takes a snapshot, and the rollback drops it again only if the transaction used no table before.
+-- A claim or shared check that refuses an outdated snapshot on every server. Unlike
+-- fencelock_check_snapshot(), it leaves the caller's earlier writes and savepoints in place. It compares
+-- `checks`, which each transaction of a holder changes, with a plain read. That read takes a snapshot,
+-- and the rollback drops it again only if the transaction used no table before.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_join */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_join(
     the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
 BEGIN
     DECLARE latest, visible BIGINT UNSIGNED;
-    DECLARE is_supported BOOLEAN;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
 
-    CALL fencelock_check_snapshot(NULL, is_supported);
-    IF NOT is_supported AND the_resource IS NOT NULL AND own_token > 0 THEN
+    IF the_resource IS NOT NULL AND own_token > 0 THEN
         SAVEPOINT fencelock_before_snapshot;
         IF is_shared THEN
-            CALL fencelock_share_row(the_resource, own_token, latest);
+            CALL fencelock_lock_row_shared(the_resource, own_token, latest);
         ELSE
             CALL fencelock_lock_row(the_resource, own_token, latest);
         END IF;

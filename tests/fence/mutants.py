@@ -123,7 +123,7 @@ STORE_MUTANTS = {
         ("ELSEIF @@autocommit THEN", "ELSEIF FALSE THEN", "a list of claims needs no transaction"),
     ],
     ("mysql.sql", "snapshots.MariaDB"): [
-        ("ELSEIF seen IS NOT NULL THEN", "ELSEIF FALSE THEN", "a shared check accepts an old snapshot"),
+        ("CALL fencelock_check_snapshot(the_key);", "DO 0;", "a shared check accepts an old snapshot"),
         ("innodb_snapshot_isolation = ON", "innodb_snapshot_isolation = OFF", "a claim accepts an old snapshot"),
         ("token > own_token OR", "FALSE OR", "a permit does not fence out an exclusive holder"),
     ],

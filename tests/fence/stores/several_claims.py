@@ -68,7 +68,8 @@ class MariaDB(MysqlSuite, unittest.TestCase):
     def test_each_entry_is_claimed_or_checked_and_a_stale_one_is_named(self):
         self.sql("BEGIN")
         self.claim_all("join", "x 5 a", "s 6 b", f"x {2**63 - 1} c")
-        self.assertEqual(self.sql("SELECT token FROM fencelock_fence ORDER BY resource"), [5, 2**63 - 1])
+        tokens = self.sql("SELECT token FROM fencelock_fence WHERE token > 1 ORDER BY resource")
+        self.assertEqual(tokens, [5, 2**63 - 1])
         self.claim_all("join", "c 5 a")
         self.assert_refused("32002", "join", "c 6 a")
         for kind in "xsc":

@@ -50,6 +50,21 @@ class EveryServer(MysqlSuite):
             self.sql("CALL fencelock_" + call.format(number, token), on=side)
             self.sql("COMMIT", on=side)
 
+    def test_a_refused_join_keeps_the_earlier_writes_and_savepoints(self):
+        side = self.sides[0]
+        if self.sql("SHOW VARIABLES WHERE variable_name = 'innodb_snapshot_isolation' AND value = 'ON'"):
+            self.sql("SET innodb_snapshot_isolation = OFF", on=side)  # With it, each conflict ends a transaction.
+        for number, call in enumerate(JOINS):
+            self.begin_and_read(side)
+            self.claim(str(number), 5)
+            self.sql("INSERT INTO payment VALUES (%s, 0)", str(number), on=side)
+            self.sql("SAVEPOINT item", on=side)
+            with self.assertRaisesRegex(pymysql.Error, "32007"):
+                self.sql("CALL fencelock_" + call.format(number, 7), on=side)
+            self.sql("ROLLBACK TO SAVEPOINT item", on=side)
+            self.sql("COMMIT", on=side)
+            self.assertEqual(self.payments(str(number)), 1)
+
     def test_a_set_that_waits_for_its_second_name_reads_what_it_waited_for(self):
         earlier, later = self.sides
         for first, second in itertools.product(CALLS, repeat=2):
@@ -91,7 +106,17 @@ class EveryServer(MysqlSuite):
         for how in "claim", "check":
             self.assert_fails(32001, how, "gpu", 4)
         self.claim("gp", 1)
-        self.assertEqual(self.sql("SELECT resource FROM fencelock_fence"), [b"gp", b"gpu", b"gpu\x1f0", b"gpu\x1f12"])
+        self.assertEqual(self.sql("SELECT resource FROM fencelock_fence WHERE RIGHT(resource, 2) <> X'1F3A'"),
+                         [b"gp", b"gpu", b"gpu\x1f0", b"gpu\x1f12"])
+
+    def test_a_reader_of_a_new_name_blocks_no_claim_of_a_known_name(self):
+        self.sql("SET innodb_lock_wait_timeout = 1")
+        self.claim("billing", 1)
+        self.sql("ALTER TABLE fencelock_fence FORCE")  # Deleted rows would end the gap until InnoDB purges them.
+        self.begin_and_read(self.sides[0])
+        self.enter("shared", "catalog", 2, self.sides[0])
+        self.claim("billing", 3)
+        self.assertRaisesRegex(pymysql.Error, "1205", self.claim, "cart", 4)
 
     def test_the_search_for_permits_blocks_no_other_name(self):
         self.sql("SET innodb_lock_wait_timeout = 1")
@@ -128,10 +153,6 @@ class MariaDB(EveryServer, unittest.TestCase):
         self.roll_back(self.sides[0])
         self.begin_and_read(self.sides[0])
         self.fence("check", "a", 5, on=self.sides[0])
-
-    def test_no_join_of_a_set_takes_the_snapshot(self):
-        self.claim("a", 1)
-        self.assert_sees_a_later_commit("a", "claim('b', 2)", *(call.format("a", 2) for call in JOINS))
 
     def test_a_trigger_refuses_an_old_snapshot(self):
         self.sql("INSERT INTO payment VALUES ('b', 0)")

@@ -180,13 +180,14 @@ class Kit(MysqlSuite, unittest.TestCase):
         self.sql("INSERT INTO payment VALUES ('report', 0)")
         self.fence("check_shared", "unclaimed", 6)
         self.assertEqual(self.payments("report"), 1)
-        self.assertEqual(self.sql("SELECT 1 FROM fencelock_fence FOR UPDATE SKIP LOCKED", on=self.sides[0]), [])
+        unlocked = self.sql("SELECT 1 FROM fencelock_fence WHERE token = 5 FOR UPDATE SKIP LOCKED", on=self.sides[0])
+        self.assertEqual(unlocked, [])
 
     def test_a_shared_check_protects_a_read_only_transaction_and_refuses_a_replica(self):
         self.claim("a", 5)
         self.sql("START TRANSACTION READ ONLY", on=self.sides[0])
         self.fence("check_shared", "a", 6, on=self.sides[0])
-        self.assertEqual(self.sql("SELECT 1 FROM fencelock_fence FOR UPDATE SKIP LOCKED"), [])
+        self.assertEqual(self.sql("SELECT 1 FROM fencelock_fence WHERE token = 5 FOR UPDATE SKIP LOCKED"), [])
         self.sql("SET GLOBAL read_only = ON")
         self.addCleanup(self.sql, "SET GLOBAL read_only = OFF")
         self.assert_fails(32005, "check_shared", "a", 6)
