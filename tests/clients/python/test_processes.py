@@ -134,7 +134,8 @@ class Processes(Case):
         def log_index(node):
             return json.loads(tool("describe", "a", "--json", "--endpoints", node.endpoints).stdout)["log_index"]
 
-        nodes, count = (self.node, self.enterContext(fencelock.testing.Node())), 200
+        nodes, count = (self.node, fencelock.testing.Node()), 200
+        self.addCleanup(nodes[1].close)
         before = [log_index(node) for node in nodes]
         self.output(f"""
             clients = client, fencelock.Client({nodes[1].endpoints!r}, ttl=600, timeout=60)
