@@ -56,7 +56,8 @@ test('bench_region', python, args: files('region_load.py'),
     suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 300)
 
 test('bench_targets', python, args: files('operator_targets.py'), env: rig_environment,
-    depends: [fencelock_tool, fencelockd], suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 300)
+    depends: [fencelock_tool, fencelockd], suite: ['cluster', 'long'], protocol: 'exitcode', timeout: 300,
+    is_parallel: false) # on a busy machine, the tool skips requests that it cannot send in time
 
 test('bench_scenarios', bench_run,
     args: ['--brief', '--against=none', 'bench', 'waiters', 'large-state', 'views', 'tls', 'teams', 'renewals',

@@ -29,7 +29,7 @@ class Targets(unittest.TestCase):
 
     def test_both_tiers_report_their_load_and_their_p99(self):
         found = reports(self.bed)
-        self.assertEqual(tiers_without_failures(found), ["fast", "strict"])
+        self.assertEqual(tiers_without_failures(found), ["fast", "strict"], found)
         for report in found:
             rate = {"strict": 540, "fast": 1260}[report["tier"]]
             self.assertIn(f"{rate} operations/s over 120 connections", report["load"])
