@@ -136,8 +136,8 @@ public class SpringFenceTest {
             assertThrows(LockLost.class, () -> transact(() -> {
                 SpringFence.fence(lock);
                 account().balance = 1;
-                // A claim would wait for this transaction, except in MySQL or with an older kit.
-                asAnotherProcess("INSERT INTO fencelock.fence (resource, token) VALUES ('rates', " + (lock.token() + 1) + ")");
+                // In PostgreSQL, another transaction's claim would wait for this one.
+                jdbc.execute("SELECT fencelock.claim('rates', " + (lock.token() + 1) + ")");
             }));
         }
         assertBalance(100);
