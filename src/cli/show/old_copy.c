@@ -195,13 +195,20 @@ static void compare_endpoints(const struct cli_common *common, char *endpoints, 
     free(views);
 }
 
-/* Each client reads the file, and a named pipe would wait forever for a second writer. */
-static bool is_credential_piped(void)
+/* Each client reads these files, and a named pipe would wait forever for a second writer. */
+static bool is_any_file_piped(void)
 {
-    const char *path = getenv("FENCELOCK_CREDENTIAL_FILE");
-    struct stat file;
+    static const char *const variables[] = {"FENCELOCK_CREDENTIAL_FILE", "FENCELOCK_CA",
+                                            "FENCELOCK_CERT", "FENCELOCK_KEY"};
 
-    return path != NULL && stat(path, &file) == 0 && S_ISFIFO(file.st_mode);
+    for (size_t i = 0; i < FL_ARRAY_LEN(variables); i++) {
+        const char *path = getenv(variables[i]);
+        struct stat file;
+
+        if (path != NULL && stat(path, &file) == 0 && S_ISFIFO(file.st_mode))
+            return true;
+    }
+    return false;
 }
 
 void cli_report_old_copy(const struct cli_common *common, json_t *verdict)
@@ -211,7 +218,7 @@ void cli_report_old_copy(const struct cli_common *common, json_t *verdict)
     char why[FL_ENDPOINT_WHY_BYTES], *endpoints = NULL;
     bool needs_tls = false;
 
-    if (text != NULL && !is_credential_piped() &&
+    if (text != NULL && !is_any_file_piped() &&
         fl_endpoints_read(text, FL_PORT_CLIENT, &endpoints, &needs_tls, why) == FL_OK &&
         strchr(endpoints, ',') != NULL)
         compare_endpoints(common, endpoints, needs_tls, verdict);
