@@ -509,10 +509,10 @@ BEGIN
     CALL fencelock_claim(the_key, new_token);
 END //
 
--- A claim or shared check that refuses an outdated snapshot on every server. Unlike
--- fencelock_check_snapshot(), it leaves the caller's earlier writes and savepoints in place. It compares
--- `checks`, which each transaction of a holder changes, with a plain read. That read takes a snapshot,
--- and the rollback drops it again only if the transaction used no table before.
+-- A claim or shared check that refuses an outdated snapshot on every server. That refusal leaves the
+-- caller's earlier writes and savepoints in place, unless the session has innodb_snapshot_isolation on.
+-- It compares `checks`, which each transaction of a holder changes, with a plain read. That read takes
+-- a snapshot, and the rollback drops it again only if the transaction used no table before.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_join */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_join(
     the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
@@ -672,7 +672,8 @@ BEGIN
         SET @fencelock_wait = usual_wait,
             innodb_lock_wait_timeout = CAST(LEAST(usual_wait, GREATEST(CEILING(wait_ms / 1000), 1)) AS UNSIGNED);
     END IF;
-    CALL fencelock_walk_claims(claims, step IN ('join', 'resumed'));
+    -- A transaction that has not begun has no snapshot, and the joins of a set would take one.
+    CALL fencelock_walk_claims(claims, step IN ('join', 'resumed') /*M! AND @@in_transaction */);
     IF wait_ms IS NOT NULL THEN
         SET innodb_lock_wait_timeout = usual_wait;
     END IF;

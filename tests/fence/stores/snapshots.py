@@ -1,6 +1,8 @@
 """On MariaDB and MySQL, a claim or check refuses a snapshot that lacks the last holder's commit, and takes none."""
 import concurrent.futures
 import itertools
+import pathlib
+import re
 import unittest
 
 import pymysql
@@ -8,7 +10,7 @@ import pymysql
 from fence.stores import mysql_servers
 from fence.stores.sql_suite import TABLES
 from fence.stores.store_mysql import KIT, LEVELS, MysqlSuite
-from rig import wait_for
+from rig import ROOT, wait_for
 
 CALLS = {"claim": "claim('{}', {})", "shared": "check_shared('{}', {})", "permit": "claim_slot('{}', 0, {})"}
 JOINS = "join('{}', {}, FALSE)", "join('{}', {}, TRUE)"
@@ -118,6 +120,21 @@ class EveryServer(MysqlSuite):
         self.claim("billing", 3)
         self.assertRaisesRegex(pymysql.Error, "1205", self.claim, "cart", 4)
 
+    def test_the_changelogs_step_keeps_readers_from_blocking_the_names_of_an_older_kit(self):
+        step, = re.findall(r"INSERT IGNORE INTO fencelock_fence[^;]+", pathlib.Path(ROOT, "CHANGELOG.md").read_text())
+        self.sql("SET innodb_lock_wait_timeout = 1")
+        self.sql("INSERT INTO fencelock_fence (resource, token) VALUES ('billing', 1)")
+        self.begin_and_read(self.sides[0])
+        self.enter("shared", "catalog", 2, self.sides[0])
+        self.assertRaisesRegex(pymysql.Error, "1205", self.claim, "billing", 3)
+        self.roll_back(self.sides[0])
+        for _ in range(2):
+            self.sql(step)
+        self.assertEqual(self.sql("SELECT resource FROM fencelock_fence"), [b"billing", b"billing\x1f:"])
+        self.begin_and_read(self.sides[0])
+        self.enter("shared", "catalog", 2, self.sides[0])
+        self.claim("billing", 3)
+
     def test_the_search_for_permits_blocks_no_other_name(self):
         self.sql("SET innodb_lock_wait_timeout = 1")
         self.sql("CREATE TRIGGER fenced BEFORE UPDATE ON invoice FOR EACH ROW CALL fencelock_claim('b', 1)")
@@ -153,6 +170,18 @@ class MariaDB(EveryServer, unittest.TestCase):
         self.roll_back(self.sides[0])
         self.begin_and_read(self.sides[0])
         self.fence("check", "a", 5, on=self.sides[0])
+
+    def test_a_set_that_begins_the_transaction_takes_no_snapshot(self):
+        side = self.sides[0]
+        for name in "ab":
+            self.claim(name, 1)
+        self.sql("SET autocommit = 0", on=side)
+        self.sql("CALL fencelock_claim_all('x 2 61,x 2 62,', NULL, 'join')", on=side)
+        self.sql("INSERT INTO payment VALUES ('a', 0)")
+        self.assertEqual(self.payments("a", on=side), 1)
+        self.claim("c", 1)
+        with self.assertRaisesRegex(pymysql.Error, "32007"):
+            self.sql("CALL fencelock_claim_all('x 2 63,', NULL, 'join')", on=side)
 
     def test_a_trigger_refuses_an_old_snapshot(self):
         self.sql("INSERT INTO payment VALUES ('b', 0)")
