@@ -103,6 +103,7 @@ class Kit(MysqlSuite, unittest.TestCase):
             sides = self.connection(charset=charset), self.connection()
             for token in range(2, 6):
                 self.fence("claim", name, token, on=sides[token % 2])
+                self.assert_fails(32001, "claim", name, token - 1, on=sides[1 - token % 2])
                 for side, how in itertools.product(sides, ("check", "check_shared")):
                     self.assert_fails(32001, how, name, token - 1, on=side)
                     side.begin()
