@@ -46,7 +46,12 @@ class ReleasedCopy(old_copies.Story):
         self.run_elsewhere()
         self.meet()
         self.work(2)
+        for node in 2, 3:  # Until the copy has committed its new address, it would admit a member, which stops it.
+            self.nodes[node].stop()
         self.start_copy()
+        self.nodes[1].await_log("changes its peer address")
+        self.work(1)
+        self.meet()
         for node in 2, 3:
             self.nodes[node].await_log(old_copies.REPORTED)
         self.tool(2, "acquire", "held", "--lease=1h", "--hold-session", f"{self.dir}/held")
