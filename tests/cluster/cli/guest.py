@@ -47,6 +47,8 @@ exec /lib/systemd/systemd --unit=test.service --log-target=console --show-status
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as guest:
             try:
                 output = guest.communicate(timeout=10 * PATIENCE)[0]
+            except subprocess.TimeoutExpired as error:
+                raise AssertionError(f"the guest hangs after:\n{(error.output or b'').decode()}") from None
             finally:
                 if guest.poll() is None:
                     os.killpg(guest.pid, signal.SIGKILL)
