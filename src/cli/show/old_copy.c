@@ -5,10 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/endpoint.h"
 #include "base/process.h"
+#include "base/str.h"
 #include "cli/show/report.h"
 
 /* Endpoints that are down delay the command by this much, all together. */
@@ -195,17 +197,16 @@ static void compare_endpoints(const struct cli_common *common, char *endpoints, 
     free(views);
 }
 
-/* Each client reads these files, and a named pipe would wait forever for a second writer. */
+/* Each client reads the files that its settings name, and a named pipe would wait forever for a
+ * second writer. */
 static bool is_any_file_piped(void)
 {
-    static const char *const variables[] = {"FENCELOCK_CREDENTIAL_FILE", "FENCELOCK_CA",
-                                            "FENCELOCK_CERT", "FENCELOCK_KEY"};
-
-    for (size_t i = 0; i < FL_ARRAY_LEN(variables); i++) {
-        const char *path = getenv(variables[i]);
+    for (char **entry = environ; *entry != NULL; entry++) {
+        const char *sign = strchr(*entry, '=');
         struct stat file;
 
-        if (path != NULL && stat(path, &file) == 0 && S_ISFIFO(file.st_mode))
+        if (fl_str_has_prefix(fl_str_from(*entry), FL_STR("FENCELOCK_")) && sign != NULL &&
+            stat(sign + 1, &file) == 0 && S_ISFIFO(file.st_mode))
             return true;
     }
     return false;

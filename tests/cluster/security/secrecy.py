@@ -72,8 +72,10 @@ class Secrecy(Programs):
         self.write("rules", "serial 1\nops all *\n")
         endpoint = self.start(SMALL + RULES)[1]
         self.call(TOOL, "run", "a", "--wait=1m", "--", "true", ENDPOINTS=endpoint, CREDENTIAL="secret")
-        self.call("sh", "-c", 'mkfifo pipe; echo secret >pipe & exec "$0" status', TOOL,
-                  ENDPOINTS=f"{endpoint},{endpoint.replace('127.0.0.1', 'localhost')}", CREDENTIAL_FILE="pipe")
+        endpoints = f"{endpoint},{endpoint.replace('127.0.0.1', 'localhost')}"
+        for settings in {"CREDENTIAL_FILE": "pipe"}, {"CREDENTIAL": "secret", "REDIS_PASSWORD_FILE": "pipe"}:
+            self.call("sh", "-c", 'rm -f pipe; mkfifo pipe; echo secret >pipe & exec "$0" status', TOOL,
+                      ENDPOINTS=endpoints, **settings)
 
     def test_no_log_answer_or_stored_file_has_a_secret(self):
         self.call(TOOL, "cert", "node-1", "--host=127.0.0.1")
