@@ -672,8 +672,9 @@ BEGIN
         SET @fencelock_wait = usual_wait,
             innodb_lock_wait_timeout = CAST(LEAST(usual_wait, GREATEST(CEILING(wait_ms / 1000), 1)) AS UNSIGNED);
     END IF;
-    -- A transaction that has not begun has no snapshot, and the joins of a set would take one.
-    CALL fencelock_walk_claims(claims, step IN ('join', 'resumed') /*M! AND @@in_transaction */);
+    -- A transaction that has not begun has no snapshot, and the joins of a set would take one. But with
+    -- autocommit, @@in_transaction is also 0 in a trigger or function, whose statement may have read.
+    CALL fencelock_walk_claims(claims, step IN ('join', 'resumed') /*M! AND (@@in_transaction OR @@autocommit) */);
     IF wait_ms IS NOT NULL THEN
         SET innodb_lock_wait_timeout = usual_wait;
     END IF;

@@ -12,6 +12,7 @@ from fence.stores.sql_suite import TABLES
 from fence.stores.store_mysql import KIT, LEVELS, MysqlSuite
 from rig import ROOT, wait_for
 
+CHANGELOG = pathlib.Path(ROOT, "CHANGELOG.md")
 CALLS = {"claim": "claim('{}', {})", "shared": "check_shared('{}', {})", "permit": "claim_slot('{}', 0, {})"}
 JOINS = "join('{}', {}, FALSE)", "join('{}', {}, TRUE)"
 
@@ -121,15 +122,18 @@ class EveryServer(MysqlSuite):
         self.assertRaisesRegex(pymysql.Error, "1205", self.claim, "cart", 4)
 
     def test_the_changelogs_step_keeps_readers_from_blocking_the_names_of_an_older_kit(self):
-        step, = re.findall(r"INSERT IGNORE INTO fencelock_fence[^;]+", pathlib.Path(ROOT, "CHANGELOG.md").read_text())
+        step = re.search(r"(SET SESSION [^;]+);.*\n *(INSERT IGNORE [^;]+)", CHANGELOG.read_text()).groups()
         self.sql("SET innodb_lock_wait_timeout = 1")
         self.sql("INSERT INTO fencelock_fence (resource, token) VALUES ('billing', 1)")
         self.begin_and_read(self.sides[0])
         self.enter("shared", "catalog", 2, self.sides[0])
         self.assertRaisesRegex(pymysql.Error, "1205", self.claim, "billing", 3)
         self.roll_back(self.sides[0])
-        for _ in range(2):
-            self.sql(step)
+        self.sql("BEGIN", on=self.sides[0])
+        self.fence("claim", "account", 1, on=self.sides[0])  # The step must not wait for it.
+        for statement in step * 2:
+            self.sql(statement)
+        self.roll_back(self.sides[0])
         self.assertEqual(self.sql("SELECT resource FROM fencelock_fence"), [b"billing", b"billing\x1f:"])
         self.begin_and_read(self.sides[0])
         self.enter("shared", "catalog", 2, self.sides[0])
@@ -194,6 +198,21 @@ class MariaDB(EveryServer, unittest.TestCase):
 class OlderMariaDB(EveryServer, unittest.TestCase):
     def setUp(self):
         super().setUp(KIT.replace("'innodb_snapshot_isolation'", "'no_such_variable'") + TABLES)
+
+    def test_a_function_under_autocommit_refuses_an_old_snapshot(self):
+        self.sql("""CREATE FUNCTION read_and_claim() RETURNS INT BEGIN
+            DECLARE n INT;
+            SELECT COUNT(*) INTO n FROM payment;
+            CALL fencelock_claim_all('x 2 61,', NULL, 'join');
+            RETURN n;
+        END""")
+        self.sql("BEGIN", on=self.sides[0])
+        self.fence("claim", "a", 1, on=self.sides[0])
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            call = pool.submit(self.sql, "SELECT read_and_claim()", on=self.sides[1])
+            wait_for(self.has_waiter, "the function to wait")
+            self.sql("COMMIT", on=self.sides[0])
+            self.assertRaisesRegex(pymysql.Error, "32007", call.result)
 
 
 class MySQL(EveryServer, unittest.TestCase):
