@@ -52,7 +52,7 @@ def expecting_use(connection: Any) -> Iterator[None]:
     if block.has_used_pool and not block.has_used_connection:
         raise FenceError("your code did not use the fenced connection, but another one, whose statements are not "
                          "protected: use the connection or session from `with fenced(...) as`. If you use only its "
-                         "driver's cursor, also execute `SELECT 1` on it",
+                         "driver's cursor, also execute `SELECT 1` through SQLAlchemy",
                          reason="OTHER_CONNECTION")
     if not block.has_used_connection:
         warnings.warn("your code did not use the connection or session from `with fenced(...) as`: statements on "
