@@ -611,20 +611,15 @@ BEGIN
     END WHILE;
 END //
 
--- Fails if a transaction has begun, or has used a table.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_require_idle */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_require_idle() SQL SECURITY DEFINER
+-- Whether a transaction has begun explicitly, or has used a table.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_has_begun */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_has_begun(OUT has_begun BOOLEAN) SQL SECURITY DEFINER
 BEGIN
-    DECLARE is_active BOOLEAN DEFAULT FALSE;
-    DECLARE CONTINUE HANDLER FOR 1568 SET is_active = TRUE;
+    DECLARE CONTINUE HANDLER FOR 1766 SET has_begun = TRUE;
 
-    -- MySQL has no such variable, but refuses to set the mode of an active transaction.
-    /*M! SET is_active = @@in_transaction */
-    /*!80000 IF @@transaction_read_only THEN SET TRANSACTION READ ONLY; ELSE SET TRANSACTION READ WRITE; END IF */;
-    IF is_active THEN
-        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32009,
-            MESSAGE_TEXT = 'fencelock: a transaction is already open; COMMIT or ROLLBACK first';
-    END IF;
+    -- MySQL has no such variable, but refuses to set this one in an active transaction.
+    /*M! SET has_begun = @@in_transaction */
+    /*!80000 SET has_begun = FALSE; SET SESSION session_track_gtids = @@session.session_track_gtids */;
 END //
 
 -- What the packages call, so that any number of claims takes one round trip. Fails outside a transaction.
@@ -644,6 +639,7 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_all(
     claims LONGBLOB, wait_ms BIGINT, step VARBINARY(16)) SQL SECURITY DEFINER
 BEGIN
     DECLARE usual_wait BIGINT UNSIGNED DEFAULT @@innodb_lock_wait_timeout;
+    DECLARE has_begun BOOLEAN;
     DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
         IF wait_ms IS NOT NULL THEN
             SET innodb_lock_wait_timeout = usual_wait;
@@ -655,8 +651,12 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
             MESSAGE_TEXT = 'fencelock: the call needs a list of claims, and the step join, resumed, begun, first or last';
     END IF;
-    IF step = 'first' THEN
-        CALL fencelock_require_idle();
+    IF step IN ('first', 'join', 'resumed') THEN
+        CALL fencelock_has_begun(has_begun);
+    END IF;
+    IF step = 'first' AND has_begun THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32009,
+            MESSAGE_TEXT = 'fencelock: a transaction is already open; COMMIT or ROLLBACK first';
     END IF;
     IF step = 'last' THEN
         BEGIN
@@ -673,8 +673,8 @@ BEGIN
             innodb_lock_wait_timeout = CAST(LEAST(usual_wait, GREATEST(CEILING(wait_ms / 1000), 1)) AS UNSIGNED);
     END IF;
     -- A transaction that has not begun has no snapshot, and the joins of a set would take one. But with
-    -- autocommit, @@in_transaction is also 0 in a trigger or function, whose statement may have read.
-    CALL fencelock_walk_claims(claims, step IN ('join', 'resumed') /*M! AND (@@in_transaction OR @@autocommit) */);
+    -- autocommit, none has begun in a trigger or function either, whose statement may have read.
+    CALL fencelock_walk_claims(claims, step IN ('join', 'resumed') AND (has_begun OR @@autocommit));
     IF wait_ms IS NOT NULL THEN
         SET innodb_lock_wait_timeout = usual_wait;
     END IF;

@@ -130,6 +130,7 @@ STORE_MUTANTS = {
     ("mysql.sql", "snapshots.OlderMariaDB"): [
         ("IF NOT latest <=> visible THEN", "IF FALSE THEN", "a join accepts an old snapshot"),
         ("ROLLBACK TO SAVEPOINT fencelock_before_snapshot", "DO 0", "a join takes the snapshot"),
+        ("has_begun OR @@autocommit", "TRUE", "a set that begins the transaction takes the snapshot"),
     ],
     ("mysql.sql", "store_mysql.Kit"): [
         ("GET_LOCK('fencelock_load', 60)", "0", "concurrent loads collide"),

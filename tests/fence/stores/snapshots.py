@@ -41,6 +41,28 @@ class EveryServer(MysqlSuite):
                 self.claim(str(number), token)
         self.assert_sees_a_later_commit("set", "check('0', 7)", *(call.format(1, 8) for call in CALLS.values()))
 
+    def test_a_set_that_begins_the_transaction_takes_no_snapshot(self):
+        side = self.sides[0]
+        for name in "ab":
+            self.claim(name, 1)
+        self.sql("SET autocommit = 0", on=side)
+        self.sql("CALL fencelock_claim_all('x 2 61,x 2 62,', NULL, 'join')", on=side)
+        self.sql("INSERT INTO payment VALUES ('a', 0)")
+        self.assertEqual(self.payments("a", on=side), 1)
+        self.claim("c", 1)
+        with self.assertRaisesRegex(pymysql.Error, "32007"):
+            self.sql("CALL fencelock_claim_all('x 2 63,', NULL, 'join')", on=side)
+
+    def test_a_list_keeps_a_transaction_read_only(self):
+        side = self.sides[0]
+        self.claim("a", 1)
+        self.sql("SET autocommit = 0", on=side)
+        for step in "join", "first":
+            self.sql("SET TRANSACTION READ ONLY", on=side)
+            self.sql("CALL fencelock_claim_all('s 2 61,', NULL, %s)", step, on=side)
+            self.assertRaisesRegex(pymysql.Error, "1792", self.sql, "INSERT INTO payment VALUES ('a', 0)", on=side)
+            self.roll_back(side)
+
     def test_a_join_refuses_an_old_snapshot(self):
         side = self.sides[0]
         for (number, call), token in itertools.product(enumerate(JOINS), (5, 7)):
@@ -174,18 +196,6 @@ class MariaDB(EveryServer, unittest.TestCase):
         self.roll_back(self.sides[0])
         self.begin_and_read(self.sides[0])
         self.fence("check", "a", 5, on=self.sides[0])
-
-    def test_a_set_that_begins_the_transaction_takes_no_snapshot(self):
-        side = self.sides[0]
-        for name in "ab":
-            self.claim(name, 1)
-        self.sql("SET autocommit = 0", on=side)
-        self.sql("CALL fencelock_claim_all('x 2 61,x 2 62,', NULL, 'join')", on=side)
-        self.sql("INSERT INTO payment VALUES ('a', 0)")
-        self.assertEqual(self.payments("a", on=side), 1)
-        self.claim("c", 1)
-        with self.assertRaisesRegex(pymysql.Error, "32007"):
-            self.sql("CALL fencelock_claim_all('x 2 63,', NULL, 'join')", on=side)
 
     def test_a_trigger_refuses_an_old_snapshot(self):
         self.sql("INSERT INTO payment VALUES ('b', 0)")
