@@ -162,7 +162,8 @@ static void add_problem(json_t *verdict, json_t *text)
     json_array_insert_new(
         json_object_get(verdict, "problems"), 0,
         json_pack("{s:s, s:s, s:o, s:s}", "level", "critical", "kind", "TWO_CLUSTERS", "text", text,
-                  "next_step", "Stop the node that runs from the copy, and empty its directory."));
+                  "next_step",
+                  "Stop the node that runs from the copy, and move its directory away."));
 }
 
 /* Compares each endpoint with the first one that has a leader. */
