@@ -143,6 +143,22 @@ class EveryServer(MysqlSuite):
         self.claim("billing", 3)
         self.assertRaisesRegex(pymysql.Error, "1205", self.claim, "cart", 4)
 
+    def test_a_reader_of_a_name_that_was_claimed_once_blocks_no_new_name(self):
+        self.sql("SET innodb_lock_wait_timeout = 1")
+        for how in "shared", "permit":
+            self.claim(how, 1)
+            self.begin_and_read(self.sides[0])
+            self.enter(how, how, 2, self.sides[0])
+            for name in how[:-1], how + "/1":
+                self.claim(name, 3)
+            self.roll_back(self.sides[0])
+
+    def test_a_names_first_claim_waits_for_a_permit_holder(self):
+        self.sql("SET innodb_lock_wait_timeout = 1")
+        self.sql("BEGIN", on=self.sides[0])
+        self.enter("permit", "gpu", 2, self.sides[0])
+        self.assertRaisesRegex(pymysql.Error, "1205", self.claim, "gpu", 3)
+
     def test_the_changelogs_step_keeps_readers_from_blocking_the_names_of_an_older_kit(self):
         step = re.search(r"(SET SESSION [^;]+);.*\n *(INSERT IGNORE [^;]+)", CHANGELOG.read_text()).groups()
         self.sql("SET innodb_lock_wait_timeout = 1")
