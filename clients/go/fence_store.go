@@ -37,7 +37,7 @@ var (
 	mysqlStore = &fenceStore{
 		name:    MySQL,
 		stale:   []string{"Error 32001"},
-		noKit:   []string{"Error 1305"},
+		noKit:   []string{"Error 1305", "Error 32011"},
 		ended:   []string{"Error 1305"},
 		blocked: []string{"Error 1205"},
 		remedy:  "Set idle_transaction_timeout (MySQL: wait_timeout) on the application's connections, so that the server ends a paused transaction",

@@ -672,9 +672,15 @@ BEGIN
         SET @fencelock_wait = usual_wait,
             innodb_lock_wait_timeout = CAST(LEAST(usual_wait, GREATEST(CEILING(wait_ms / 1000), 1)) AS UNSIGNED);
     END IF;
-    -- A transaction that has not begun has no snapshot, and the joins of a set would take one. But with
-    -- autocommit, none has begun in a trigger or function either, whose statement may have read.
-    CALL fencelock_walk_claims(claims, step IN ('join', 'resumed') AND (has_begun OR @@autocommit));
+    BEGIN
+        -- To a package, these two errors mean that nothing was done, and that it should claim one by one.
+        DECLARE EXIT HANDLER FOR 1305, 1370 SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32011,
+            MESSAGE_TEXT = 'fencelock: a procedure of the kit cannot be called; ROLLBACK, and finish or repeat its load';
+
+        -- A transaction that has not begun has no snapshot, and the joins of a set would take one. But with
+        -- autocommit, none has begun in a trigger or function either, whose statement may have read.
+        CALL fencelock_walk_claims(claims, step IN ('join', 'resumed') AND (has_begun OR @@autocommit));
+    END;
     IF wait_ms IS NOT NULL THEN
         SET innodb_lock_wait_timeout = usual_wait;
     END IF;

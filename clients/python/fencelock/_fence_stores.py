@@ -91,7 +91,7 @@ MYSQL = Store(
               "innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, CEILING({ms} / 1000)) AS UNSIGNED)",
     restore_limit="SET innodb_lock_wait_timeout = @fencelock_wait",
     code_of=lambda error: getattr(error, "errno", None) or error.args and error.args[0],
-    stale=("32001",), no_kit=("1305",), ended=("1305",), blocked=("1205",),
+    stale=("32001",), no_kit=("1305", "32011"), ended=("1305",), blocked=("1205",),
     remedy="Set idle_transaction_timeout (MySQL: wait_timeout) on the application's connections, "
            "so that the server ends a paused transaction")
 # A claim for a transaction that may already have read. It also refuses an outdated snapshot.

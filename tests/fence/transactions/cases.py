@@ -348,6 +348,17 @@ class MysqlCases:
             self.expect("1", "read", "SELECT count(*) FROM payment")
             self.expect("ok", "return")
 
+    def test_a_call_during_a_load_of_the_kit_leaves_no_transaction_open(self):
+        with self.database.connection.cursor() as cursor:
+            cursor.execute("SHOW CREATE PROCEDURE fencelock_claim_row")
+            definition = cursor.fetchone()[2]
+            cursor.execute("DROP PROCEDURE fencelock_claim_row")
+            try:
+                self.expect("fence NO_KIT", "fenced", "a", "")
+            finally:
+                cursor.execute(definition)
+        self.database.claim(self.name, self.token)
+
     def test_a_write_after_the_end_of_the_transaction_is_not_committed(self):
         self.enter()
         self.expect("ok", "sql", "ROLLBACK")  # as after a deadlock

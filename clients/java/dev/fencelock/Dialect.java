@@ -23,7 +23,7 @@ enum Dialect {
     POSTGRESQL(null, null, // Its statements are in ClaimBatch.
         List.of("FL001"), List.of("3F000", "42883"), List.of("25P01", "25P02", "3B001"), List.of("55P03")),
     MYSQL("CALL fencelock_claim(%s, %s)", "CALL fencelock_check_shared(%s, %s)",
-        List.of("32001"), List.of("1305"), List.of("1305"), List.of("1205")),
+        List.of("32001"), List.of("1305", "32011"), List.of("1305"), List.of("1205")),
     // SQLite's shared check fails with an integer overflow if a higher token is recorded. Otherwise the reader keeps
     // this snapshot, so it needs no write lock.
     SQLITE("INSERT INTO fencelock_claim VALUES (%s, %s)",
