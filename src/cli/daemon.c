@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
@@ -39,7 +40,7 @@ static pid_t start_program(const char *program, const char *const *first, const 
         execvpe(program, argv, environment);
     }
     if (child <= 0)
-        cli_error("cannot run %s: %s", basename(program), strerror(errno));
+        cli_error("cannot run %s: %s", basename(argv[0]), strerror(errno));
     if (child == 0)
         _exit(CLI_EXIT_NO_COMMAND);
     free(argv);
