@@ -185,8 +185,9 @@ class Pod(threading.Thread):
     def execute(self, *command, **more):
         """As `kubectl exec`, once the kubelet has updated the volumes. Returns its output."""
         container = self.spec["containers"][0] | {"command": command, "args": []}
-        environment = self.environment(container) | {"FENCELOCK_ENDPOINTS": f"{self.ip}:3362",
-                                                     "FENCELOCK_SERVER_NAME": "localhost"}
+        environment = self.environment(container) | {"FENCELOCK_ENDPOINTS": f"{self.ip}:3362"}
+        if "FENCELOCK_CA" in environment:  # A real pod connects to its own localhost.
+            environment["FENCELOCK_SERVER_NAME"] = "localhost"
         return subprocess.run(self.command(container, self.update_volumes()), env=environment, stdout=subprocess.PIPE,
                               text=True, check=True, **{"stderr": subprocess.STDOUT} | more).stdout
 
