@@ -3,6 +3,7 @@ java_frameworks = {
     'java_projects': [files('projects.py')],
     'java_jta': [files('with_jta.py')],
     'java_jpa_function': [files('jpa_function.py')],
+    'java_cached_state': [files('cached_state.py')],
     'java_scheduled': [files('scheduling.py'), 'Scheduled'],
     'java_shedlock': [files('scheduling.py'), 'ShedLock'],
     'round_trips_java_boot4': [files('transactions.py'), 'boot4', 'trips'],

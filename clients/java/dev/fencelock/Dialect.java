@@ -200,8 +200,12 @@ enum Dialect {
     }
 
     static void restoreMysqlLimit(Fence.Executor executor, Exception failure) {
+        executeAfterFailure(executor, MYSQL_RESTORE_LIMIT, failure);
+    }
+
+    private static void executeAfterFailure(Fence.Executor executor, String sql, Exception failure) {
         try {
-            executor.execute(MYSQL_RESTORE_LIMIT);
+            executor.execute(sql);
         } catch (SQLException | RuntimeException later) {
             failure.addSuppressed(later);
         }
@@ -252,6 +256,10 @@ enum Dialect {
 
     /** Throws the package's own exception if the error is one of the fence's. */
     void throwIfRefused(Fence.Executor executor, Claim claim, boolean isLimited, Exception error) {
+        // An error does not report that its statement began a transaction, so a driver that keeps track would skip the
+        // rollback. Connector/J does that with useLocalTransactionState.
+        if (this == MYSQL && executor instanceof PreparingExecutor)
+            executeAfterFailure(executor, "DO 0", error);
         if (reports(error, stale))
             throw StaleToken.error(this, executor, claim, error);
         if (reports(error, UNCLAIMED))
