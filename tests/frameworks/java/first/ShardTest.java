@@ -6,6 +6,9 @@ import static org.junit.Assert.assertTrue;
 
 import dev.fencelock.Client;
 import dev.fencelock.spring.Locked;
+import io.micrometer.observation.ObservationRegistry;
+import io.micrometer.observation.annotation.Observed;
+import io.micrometer.observation.aop.ObservedAspect;
 import java.util.List;
 import java.util.Map;
 import javax.sql.DataSource;
@@ -72,6 +75,13 @@ public class ShardTest {
         public void note() {}
     }
 
+    static class Metrics {
+        @Bean
+        ObservedAspect observedAspect() {
+            return new ObservedAspect(ObservationRegistry.create());
+        }
+    }
+
     @EnableTransactionManagement(order = -1, proxyTargetClass = true)
     static class TransactionsFirst {}
 
@@ -91,6 +101,7 @@ public class ShardTest {
     static class Notes {
         @Autowired DataSource shards;
 
+        @Observed
         @Locked(name = "notes", waitFor = "1m")
         @Transactional
         public String usedDatabase() {
@@ -164,6 +175,7 @@ public class ShardTest {
     public void aspectsThatCannotChooseStillRun() {
         assertEquals(nameOf(first), databaseBehind(InnermostAudit.class));
         assertEquals(nameOf(first), databaseBehind(Elsewhere.class));
+        assertEquals(nameOf(first), databaseBehind(Metrics.class));
         assertEquals(nameOf(first), databaseOf(Unsharded.class, Notes.class, UnorderedAudit.class));
     }
 }

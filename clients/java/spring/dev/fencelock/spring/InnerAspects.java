@@ -33,7 +33,7 @@ final class InnerAspects {
         aspects = inner.stream().filter(advisor -> runsBefore(advisor, method, target))
             .map(advisor -> new Aspect(nameOf(advisor, beans),
                 advisor instanceof Ordered ordered && ordered.getOrder() != Ordered.LOWEST_PRECEDENCE))
-            .filter(aspect -> !isDeclaredInnermost(aspect.name, beans)).toList();
+            .filter(aspect -> !isDeclaredInnermost(aspect.name, beans) && !isMicrometers(aspect.name, beans)).toList();
     }
 
     /** Throws if one of the aspects may choose the database that this data source connects to. */
@@ -68,6 +68,12 @@ final class InnerAspects {
     private static boolean isDeclaredInnermost(String bean, ConfigurableListableBeanFactory beans) {
         Order order = beans.containsBean(bean) ? beans.findAnnotationOnBean(bean, Order.class) : null;
         return order != null && order.value() == Ordered.LOWEST_PRECEDENCE;
+    }
+
+    /** Spring Boot declares these aspects for metrics and tracing, so the application cannot give them an order. */
+    private static boolean isMicrometers(String bean, ConfigurableListableBeanFactory beans) {
+        Class<?> type = beans.containsBean(bean) ? beans.getType(bean) : null;
+        return type != null && type.getName().startsWith("io.micrometer.");
     }
 
     private static boolean wraps(DataSource dataSource, Class<?> type) {
