@@ -210,7 +210,7 @@ static void check_name(struct checker *c, fl_handle handle)
     uint32_t n_holders = check_ring(c, IN_LOCK, lock->holders, handle, false), n_waiters = 0;
     struct fl_name_info info;
 
-    if (fl_name_find(c->m, fl_lock_name(c->m, lock)) != handle)
+    if (fl_name_find(c->m, fl_name_of(c->m, lock)) != handle)
         broken(c, "I6: a name is missing in the index of names");
     check_holders(c, lock, queue, n_holders);
     if (queue != NULL) {
@@ -230,7 +230,7 @@ static void check_name(struct checker *c, fl_handle handle)
     c->n_holds += n_holders;
     c->n_waits += n_waiters;
     c->n_due += n_waiters;
-    fl_machine_describe(c->m, fl_lock_name(c->m, lock), &info);
+    fl_machine_describe(c->m, fl_name_of(c->m, lock), &info);
     if (info.holders + info.waiters != 0 && c->m->placed.self >= 0 &&
         fl_machine_is_elsewhere(c->m, info.name))
         broken(c, "I9: a name is in use, and its home is another cluster");
@@ -247,7 +247,7 @@ static void check_names(struct checker *c)
 
     for (fl_handle at = fl_order_seek(c->m, last, false); at != 0 && c->result == FL_OK;
          at = fl_order_next(c->m, at)) {
-        struct fl_str name = fl_lock_name(c->m, fl_lock_at(c->m, at));
+        struct fl_str name = fl_name_of(c->m, fl_lock_at(c->m, at));
         fl_handle next = fl_order_next(c->m, at);
 
         if (fl_str_compare(name, last) <= 0)
@@ -349,7 +349,7 @@ static uint64_t count_ahead(const struct fl_machine *m, struct fl_str prefix)
     uint64_t n = 0;
 
     for (const struct extra *extra; (extra = fl_map_next(&m->extras, &cursor)) != NULL;) {
-        struct fl_str reached = fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, extra->claim)->lock));
+        struct fl_str reached = fl_name_of(m, fl_lock_at(m, fl_claim_at(m, extra->claim)->lock));
         struct fl_str parts = fl_extra_parts(extra);
 
         for (struct fl_part part; fl_part_next(&parts, &part);)
@@ -368,7 +368,7 @@ static void check_prefixes(struct checker *c)
         struct fl_usage seen = {.holds = count_ahead(m, prefix)};
 
         for (fl_handle at = fl_order_seek(m, prefix, false); at != 0; at = fl_order_next(m, at)) {
-            struct fl_str name = fl_lock_name(m, fl_lock_at(m, at));
+            struct fl_str name = fl_name_of(m, fl_lock_at(m, at));
             struct fl_usage of_name;
 
             if (!fl_str_has_prefix(name, prefix))

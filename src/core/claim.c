@@ -154,7 +154,7 @@ struct fl_part fl_claim_part(const struct fl_machine *m, fl_handle handle)
 {
     const struct claim *claim = fl_claim_at(m, handle);
 
-    return (struct fl_part){.name = fl_lock_name(m, fl_lock_at(m, claim->lock)),
+    return (struct fl_part){.name = fl_name_of(m, fl_lock_at(m, claim->lock)),
                             .mode = (enum fl_mode)claim->mode,
                             .limit = fl_claim_limit(m, handle),
                             .take = fl_claim_permits(m, handle)};
@@ -446,7 +446,7 @@ struct finished fl_claim_request(const struct fl_machine *m, fl_handle handle)
         return (struct finished){.request_id = claim->request_id, .name_hash = extra->terms_hash};
     return (struct finished){
         .request_id = claim->request_id,
-        .name_hash = fl_name_stable_hash(fl_lock_name(m, lock)),
+        .name_hash = fl_name_stable_hash(fl_name_of(m, lock)),
         .limit = fl_claim_limit(m, handle),
         .mode = (uint8_t)claim->mode,
     };

@@ -24,7 +24,7 @@ void fl_effect_fill(const struct fl_machine *m, fl_handle handle, struct fl_effe
     effect->session_holds = session->n_holds;
     effect->opened_ms = session->opened_ms;
     effect->request_id = claim->request_id;
-    effect->name = fl_lock_name(m, lock);
+    effect->name = fl_name_of(m, lock);
     effect->token = fl_claim_token(m, handle);
     effect->mode = (enum fl_mode)claim->mode;
     effect->limit = fl_claim_limit(m, handle);

@@ -160,7 +160,7 @@ static enum fl_cause fault_of_waiter(const struct fl_machine *m, const struct lo
     if (claim->due->node.key <= m->now_ms)
         return FL_CAUSE_TIMED_OUT;
     if (m->rules != NULL &&
-        !fl_session_may_take(m, fl_claim_session(m, claim), fl_lock_name(m, lock)))
+        !fl_session_may_take(m, fl_claim_session(m, claim), fl_name_of(m, lock)))
         return FL_CAUSE_DENIED;
     return FL_CAUSE_NONE;
 }
@@ -185,7 +185,7 @@ static bool promote_waiters(struct fl_machine *m, const struct lock *lock, uint3
             fl_machine_emit_claim(m, FL_EFF_WAIT_END, first, fault);
             fl_claim_end(m, first, fault == FL_CAUSE_DENIED ? FL_ANS_DENIED : FL_ANS_TIMED_OUT,
                          fault);
-        } else if (m->placed.table != NULL && fl_machine__is_draining(m, fl_lock_name(m, lock))) {
+        } else if (m->placed.table != NULL && fl_machine__is_draining(m, fl_name_of(m, lock))) {
             fl_machine__send_away(m, first, FL_ANS_NAME_MOVING, NULL);
         } else if (fl_claim_is_of_set(m, first)) {
             fl_set_advance(m, first);

@@ -234,7 +234,7 @@ static bool has_claim_elsewhere(const struct fl_machine *m, const struct session
 {
     for (fl_handle at = session->holds != 0 ? session->holds : session->waits; at != 0;
          at = fl_claim_next(m, at))
-        if (fl_machine_is_elsewhere(m, fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, at)->lock))))
+        if (fl_machine_is_elsewhere(m, fl_name_of(m, fl_lock_at(m, fl_claim_at(m, at)->lock))))
             return true;
     return false;
 }

@@ -361,7 +361,7 @@ static inline fl_token fl_claim_token(const struct fl_machine *m, fl_handle hand
 
 /* --- Names (name.c) --- */
 
-struct fl_str fl_lock_name(const struct fl_machine *m, const struct lock *lock);
+struct fl_str fl_name_of(const struct fl_machine *m, const struct lock *lock);
 fl_handle fl_name_find(const struct fl_machine *m, struct fl_str name);
 fl_handle fl_name_add(struct fl_machine *m, struct fl_str name);
 /* For loading, in the order of names: `last` is the previous one, or 0. fl_name_find() finds the

@@ -277,7 +277,7 @@ static bool is_for_name(const struct fl_machine *m, fl_handle claim, struct fl_s
         if (fl_str_equal(part.name, name))
             return true;
     return may_have_lost(m, claim, name) ||
-           fl_str_equal(fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, claim)->lock)), name);
+           fl_str_equal(fl_name_of(m, fl_lock_at(m, fl_claim_at(m, claim)->lock)), name);
 }
 
 bool fl_machine_lease_lacks(const struct fl_machine *m, struct fl_session_id id, struct fl_str name,
@@ -293,7 +293,7 @@ bool fl_machine_lease_lacks(const struct fl_machine *m, struct fl_session_id id,
         if (is_for_name(m, at, name))
             return false;
         if (ret_other->len == 0)
-            *ret_other = fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, at)->lock));
+            *ret_other = fl_name_of(m, fl_lock_at(m, fl_claim_at(m, at)->lock));
     }
     finished = fl_session_finished(lease, FL_LEASE_REQUEST_ID, 0);
     return ret_other->len != 0 ||

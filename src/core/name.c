@@ -10,7 +10,7 @@ static struct fl_slab *text_slab(struct fl_machine *m, size_t len)
     return &m->texts[(len + 3) / 4 - 1];
 }
 
-struct fl_str fl_lock_name(const struct fl_machine *m, const struct lock *lock)
+struct fl_str fl_name_of(const struct fl_machine *m, const struct lock *lock)
 {
     const struct fl_slab *slab = &m->texts[(lock->name_len + 3u) / 4 - 1];
 
@@ -26,14 +26,14 @@ static uint64_t hash_of_lock(const void *owner, uint32_t handle)
 {
     const struct fl_machine *m = owner;
 
-    return hash_of_name(m, fl_lock_name(m, fl_lock_at(m, handle)));
+    return hash_of_name(m, fl_name_of(m, fl_lock_at(m, handle)));
 }
 
 static bool has_name(const void *owner, uint32_t handle, const void *key)
 {
     const struct fl_machine *m = owner;
 
-    return fl_str_equal(fl_lock_name(m, fl_lock_at(m, handle)), *(const struct fl_str *)key);
+    return fl_str_equal(fl_name_of(m, fl_lock_at(m, handle)), *(const struct fl_str *)key);
 }
 
 uint64_t fl_name_stable_hash(struct fl_str name)

@@ -148,7 +148,7 @@ static void visit_claim(const struct fl_machine *m, fl_handle handle, fl_request
     struct fl_request_info info = {
         .session = session->id,
         .client = fl_session_client(session),
-        .name = fl_lock_name(m, fl_lock_at(m, claim->lock)),
+        .name = fl_name_of(m, fl_lock_at(m, claim->lock)),
         .request_id = claim->request_id,
         .call_id = fl_claim_call(m, claim),
         .mode = (enum fl_mode)claim->mode,
@@ -374,7 +374,7 @@ static void fill_name(const struct fl_machine *m, const struct lock *lock,
     uint64_t until_ms = blocked_until_ms(m, lock);
 
     memset(info, 0, sizeof *info);
-    info->name = fl_lock_name(m, lock);
+    info->name = fl_name_of(m, lock);
     info->holders = count_live(m, lock->holders, n_holders);
     info->waiters = queue != NULL ? count_live(m, queue->waiters, queue->n_waiters) : 0;
     info->blocks = queue != NULL ? queue->n_blocks : 0;
@@ -450,7 +450,7 @@ static struct fl_block_info info_of_block(const struct fl_machine *m, const stru
         info.client = fl_session_client(fl_claim_session(m, wait));
         info.until_ms = wait->due->node.key;
         info.since_ms = wait->since_ms;
-        info.waits_for = fl_lock_name(m, fl_lock_at(m, wait->lock));
+        info.waits_for = fl_name_of(m, fl_lock_at(m, wait->lock));
     }
     return info;
 }

@@ -129,7 +129,7 @@ static bool terms_fit(const struct fl_machine *m, const struct claim *claim, uin
                       struct fl_terms terms)
 {
     const struct lock *lock = fl_lock_at(m, claim->lock);
-    struct fl_part first = {fl_lock_name(m, lock), FL_MODE_EXCLUSIVE, 0};
+    struct fl_part first = {fl_name_of(m, lock), FL_MODE_EXCLUSIVE, 0};
     const char *why;
 
     if (fl_terms_take_several(&terms) && m->level < 3)

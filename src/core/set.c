@@ -11,7 +11,7 @@
 
 static void read_plan(const struct fl_machine *m, fl_handle wait, struct plan *plan)
 {
-    struct fl_str reached = fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, wait)->lock));
+    struct fl_str reached = fl_name_of(m, fl_lock_at(m, fl_claim_at(m, wait)->lock));
     struct fl_str parts = fl_extra_parts(fl_extra(m, wait));
 
     *plan = (struct plan){.waits_for_self = fl_extra(m, wait)->waits_for_self};
@@ -138,7 +138,7 @@ fl_handle fl_set_find(const struct fl_machine *m, fl_token token)
 
 static struct fl_part part_of_block(const struct fl_machine *m, const struct block *block)
 {
-    return (struct fl_part){fl_lock_name(m, fl_lock_at(m, block->lock)), block->mode,
+    return (struct fl_part){fl_name_of(m, fl_lock_at(m, block->lock)), block->mode,
                             block->permits.limit, block->permits.n};
 }
 
@@ -183,8 +183,8 @@ bool fl_set_is_in_order(const struct fl_machine *m, fl_handle handle)
     return !extra->is_follower ||
            (before->token < claim->token && before->request_id == claim->request_id &&
             fl_claim_token(m, claim->session_prev) == extra->set_token &&
-            fl_str_compare(fl_lock_name(m, fl_lock_at(m, before->lock)),
-                           fl_lock_name(m, fl_lock_at(m, claim->lock))) < 0);
+            fl_str_compare(fl_name_of(m, fl_lock_at(m, before->lock)),
+                           fl_name_of(m, fl_lock_at(m, claim->lock))) < 0);
 }
 
 static void end_if_split(struct fl_machine *m, fl_handle wait)

@@ -194,7 +194,7 @@ void fl_save_name(struct saver *s, const struct lock *lock)
     fl_buf_put_u8(&s->buf, RECORD_NAME);
     fl_buf_put_u8(&s->buf,
                   (uint8_t)((is_closed ? NAME_IS_CLOSED : 0) | (has_limit ? NAME_HAS_LIMIT : 0)));
-    fl_buf_put_str(&s->buf, fl_lock_name(s->m, lock));
+    fl_buf_put_str(&s->buf, fl_name_of(s->m, lock));
     if (is_closed) {
         fl_buf_put_varint(&s->buf, queue->closing->node.key);
         fl_buf_put_varint(&s->buf, queue->closing->seq);
@@ -227,7 +227,7 @@ static void expect(const struct fl_machine *m, const fl_handle *locks, uint32_t 
     for (uint32_t i = 0; i < n; i++) {
         const struct lock *lock = fl_lock_at(m, locks[i]);
 
-        __builtin_prefetch(fl_lock_name(m, lock).data);
+        __builtin_prefetch(fl_name_of(m, lock).data);
         if (lock->holders != 0)
             __builtin_prefetch(fl_claim_at(m, lock->holders));
     }

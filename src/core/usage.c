@@ -129,7 +129,7 @@ static void count_in_prefixes(struct fl_machine *m, struct fl_str name, int64_t 
 
 void fl_usage__count_name(struct fl_machine *m, fl_handle lock, bool is_wait, int by)
 {
-    struct fl_str name = fl_lock_name(m, fl_lock_at(m, lock));
+    struct fl_str name = fl_name_of(m, fl_lock_at(m, lock));
 
     if (is_counted(m, name))
         count_in_prefixes(m, name, is_wait ? 0 : by, is_wait ? by : 0);
@@ -139,7 +139,7 @@ void fl_usage__count_name(struct fl_machine *m, fl_handle lock, bool is_wait, in
  */
 static unsigned count_names_ahead(struct fl_machine *m, const struct extra *extra, int by)
 {
-    struct fl_str reached = fl_lock_name(m, fl_lock_at(m, fl_claim_at(m, extra->claim)->lock));
+    struct fl_str reached = fl_name_of(m, fl_lock_at(m, fl_claim_at(m, extra->claim)->lock));
     struct fl_str parts = fl_extra_parts(extra);
     unsigned n = 0;
 
@@ -195,7 +195,7 @@ bool fl_machine_count_usage_prefixes(struct fl_machine *m, unsigned names_max)
         const struct lock *lock = fl_lock_at(m, at);
         const struct lock_queue *queue = fl_lock_queue(m, lock);
 
-        name = fl_lock_name(m, lock);
+        name = fl_name_of(m, lock);
         count_in_prefixes(m, name,
                           queue != NULL ? queue->n_holders + queue->n_blocks : lock->holders != 0,
                           queue != NULL ? queue->n_waiters : 0);

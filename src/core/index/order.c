@@ -342,7 +342,7 @@ static void free_leaf(struct order *order, uint32_t leaf)
 
 static struct fl_str name_at(const struct fl_machine *m, const struct leaf *leaf, unsigned place)
 {
-    return fl_lock_name(m, fl_lock_at(m, leaf->locks[place]));
+    return fl_name_of(m, fl_lock_at(m, leaf->locks[place]));
 }
 
 /* The position of the first name that is not before `name` (with `after`: that is after `name`). */
@@ -466,7 +466,7 @@ static void put(struct fl_machine *m, fl_handle lock, uint32_t handle, unsigned 
     struct leaf *leaf = leaf_at(order, handle);
 
     if (leaf->n == LEAF_MAX) {
-        handle = split(m, handle, fl_lock_name(m, fl_lock_at(m, lock)), &place);
+        handle = split(m, handle, fl_name_of(m, fl_lock_at(m, lock)), &place);
         leaf = leaf_at(order, handle);
     }
     memmove(leaf->locks + place + 1, leaf->locks + place,
@@ -479,7 +479,7 @@ static void put(struct fl_machine *m, fl_handle lock, uint32_t handle, unsigned 
 void fl_order_add(struct fl_machine *m, fl_handle lock)
 {
     struct order *order = &m->order;
-    struct fl_str name = fl_lock_name(m, fl_lock_at(m, lock));
+    struct fl_str name = fl_name_of(m, fl_lock_at(m, lock));
     uint32_t handle;
 
     if (order->root == 0)

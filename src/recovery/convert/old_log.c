@@ -128,7 +128,7 @@ static bool repeats_claim(const struct fl_machine *m, const struct fl_command *c
     const struct lock *lock = fl_lock_at(m, claim->lock);
     const struct lock_queue *queue = fl_lock_queue(m, lock);
 
-    return fl_str_equal(fl_lock_name(m, lock), c->name) && claim->mode == (unsigned)c->mode &&
+    return fl_str_equal(fl_name_of(m, lock), c->name) && claim->mode == (unsigned)c->mode &&
            (queue != NULL ? queue->limit : 0) == c->limit;
 }
 
