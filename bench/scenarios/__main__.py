@@ -9,8 +9,8 @@ import sys
 from rig import stolen_seconds
 
 from . import BRIEF_S, SCENARIOS, TTL_MS
-from . import (builds, deployment, latency, margins, overload, redis_size, region, region_turns,  # noqa: F401
-               renewals, scale, small_nodes, split, stalls, state, storm, targets, teams)
+from . import (builds, crashes, deployment, latency, margins, overload, redis_size, region,  # noqa: F401
+               region_turns, renewals, scale, small_nodes, split, stalls, state, storm, targets, teams)
 from .command import prepare_process, within
 from .library import NO_RELEASE
 
@@ -36,7 +36,7 @@ COUNTS = {
     "clients": (1, 20, "in a closed loop, or that wait for one name"),
     "stall-every": (0, 1000, "one in this many syncs of `cloud` stalls; 0: none"),
     "millicores": (10, 1000, "the CPU quota of each node"),
-    "holders": (0, 2, "clients that hold a lock during the overload or the storm"),
+    "holders": (0, 2, "clients that hold a lock during the overload or the storm, or until they crash"),
 }
 
 

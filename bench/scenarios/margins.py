@@ -81,7 +81,7 @@ def find_margins(options: Namespace, certs: Any, parts: list[str]) -> list[str]:
             results.append(find_margin(options, "fast", {"fast": fast}))
     if "strict" in parts or "together" in parts:
         print(describe_nodes(options))
-        with strict_run(options, certs, rig.DAEMON) as (_, strict):
+        with strict_run(options, certs, rig.DAEMON, has_document=True) as (_, strict):
             if "strict" in parts:
                 results.append(find_margin(options, "strict", {"strict": strict}))
             if "together" in parts:

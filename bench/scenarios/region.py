@@ -59,9 +59,14 @@ def settle(nodes: Nodes, run: Run) -> None:
 
 
 @contextmanager
-def strict_run(options: Namespace, certs: Any, daemon: str, relay: str = RELAY) -> Iterator[tuple[Nodes, Run]]:
+def strict_run(options: Namespace, certs: Any, daemon: str, relay: str = RELAY,
+               has_document: bool = False) -> Iterator[tuple[Nodes, Run]]:
+    """`has_document`: the rules move into the access document, which also gives each team quotas."""
     conditions = conditions_of(options)._replace(relay=relay)
     with Nodes(program=daemon, conditions=conditions, certs=certs, has_rules=True) as nodes:
+        if has_document:
+            nodes.tool("access", "import")
+            nodes.tool("team", "limit", "*", "holds=1000000", "sessions=1000")
         load = Load(nodes, options.instances, ttl_ms_of(options, TTL_MS * options.slow_motion),
                     through=nodes.leader_first())
         if options.held:

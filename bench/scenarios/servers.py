@@ -38,7 +38,7 @@ def certificates(is_wanted: bool, identities: Sequence[str] = ()) -> Iterator[An
             for name in identities:
                 certs.make(name)
             rules = "".join(f"{name} acquire,read,watch {name}/\n" for name in identities)
-            Path(directory, "rules").write_text(f"serial 1\n{rules}tester admin,read *\n")
+            Path(directory, "rules").write_text(f"serial 1\n{rules}tester all *\n")
         yield certs
 
 

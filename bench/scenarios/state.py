@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import resource
 import subprocess
 import time
 from argparse import Namespace
@@ -95,6 +96,10 @@ def views(options: Namespace) -> None:
             began = time.monotonic()
             nodes.tool(*view.split())
             print(f"{time.monotonic() - began:.3f} s  fencelock {view}")
+        for form in [], ["--json"]:
+            nodes.tool("ls", "--max", options.locks, *form)
+        peak_kib = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss  # of the ended ones, so not of the node
+        print(f"fencelock ls of all locks, as text or JSON: at most {peak_kib * 1024 / 1e6:,.0f} MB of memory")
 
 
 @scenario("scale")

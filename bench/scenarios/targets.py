@@ -32,7 +32,7 @@ def build_id() -> str:
 def runs_of_a_set(options: Namespace, certs: Any) -> Iterator[tuple[str, Figures]]:
     """The runs of a target follow each other on the same servers. No other servers run meanwhile."""
     options = changed(options, slow_motion=1, local=False)
-    with strict_run(options, certs, rig.DAEMON) as (nodes, run):
+    with strict_run(options, certs, rig.DAEMON, has_document=True) as (nodes, run):
         for _ in range(options.rounds):
             yield STRICT, measure_strict(options, nodes, run)
     options = changed(options, seconds=options.seconds * FAST_SHARE_OF_SECONDS)

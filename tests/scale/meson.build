@@ -61,7 +61,7 @@ test('bench_targets', python, args: files('operator_targets.py'), env: rig_envir
 
 test('bench_scenarios', bench_run,
     args: ['--brief', '--against=none', 'bench', 'waiters', 'large-state', 'views', 'tls', 'teams', 'renewals',
-        'margins'],
+        'margins', 'crashes'],
     env: rig_environment, depends: [fencelock_tool, fencelockd, fencelock_lib, bench_programs],
     suite: ['cluster', 'long'], timeout: 600)
 
