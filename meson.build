@@ -3,7 +3,7 @@ project('fencelock', 'c',
     license: 'Apache-2.0',
     meson_version: '>=1.0',
     default_options: [
-        'c_std=gnu11',
+        'c_std=gnu2x', # C23, by the name that Debian 12's gcc and Meson know
         'warning_level=2',
         'buildtype=debugoptimized',
         'b_ndebug=false',
