@@ -565,7 +565,7 @@ struct story *story_new(uint64_t seed)
     story->states[0].floor = 1;
     story->config = (struct fl_store_config){
         .directory = MEM_DIRECTORY,
-        .identity = {.cluster_id = "cluster of tests", .group_id = 1, .node_id = 3},
+        .identity = {.cluster_id = "a test cluster", .group_id = 1, .node_id = 3},
         .disk = &story->disk->disk,
         .segment_bytes = SEGMENT_BYTES,
         .reserve_bytes = RESERVE_BYTES,

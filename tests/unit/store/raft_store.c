@@ -46,7 +46,7 @@ static struct world *setup(void)
     sem_init(&w->woken, 0, 0);
     w->config = (struct fl_store_config){
         .directory = w->directory,
-        .identity = {.cluster_id = "cluster of tests", .group_id = 2, .node_id = 1},
+        .identity = {.cluster_id = "a test cluster", .group_id = 2, .node_id = 1},
         .segment_bytes = 64 * 1024,
         .reserve_bytes = 64 * 1024,
         .wake = on_wake,

@@ -49,7 +49,7 @@ static struct fl_store *open_store(const char *root, unsigned node_id, unsigned 
     char directory[96];
     const struct fl_store_config config = {
         .directory = directory,
-        .identity = {.cluster_id = "cluster of tests", .group_id = 2, .node_id = node_id},
+        .identity = {.cluster_id = "a test cluster", .group_id = 2, .node_id = node_id},
         .segment_bytes = (uint64_t)segment_mib * MIB,
         .reserve_bytes = MIB,
         .disk = &disk,
