@@ -34,7 +34,7 @@
     <dependency>
       <groupId>net.java.dev.jna</groupId>
       <artifactId>jna</artifactId>
-      <version>5.13.0</version>
+      <version>5.19.1</version>
     </dependency>
     <dependency>
       <groupId>junit</groupId>
@@ -73,7 +73,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-antrun-plugin</artifactId> <!-- the enforcer's requireFilesExist rejects a path with ".." -->
-        <version>3.1.0</version>
+        <version>3.2.0</version>
         <executions>
           <execution>
             <id>require-library</id>
@@ -103,7 +103,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.1</version>
+        <version>3.16.0</version>
         <configuration>
           <includes><include>dev/**/*.java</include></includes>
           <testExcludes><exclude>VirtualThreads.java</exclude></testExcludes> <!-- needs Java 21 -->
@@ -111,14 +111,14 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.4</version>
+        <version>3.7.0</version>
         <configuration>
           <environmentVariables><FENCELOCK_BIN>${fencelock.build}/bin</FENCELOCK_BIN></environmentVariables>
         </configuration>
       </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
         <configuration>
           <archive><manifestEntries><Automatic-Module-Name>dev.fencelock</Automatic-Module-Name></manifestEntries></archive>
         </configuration>
@@ -137,7 +137,7 @@
         <plugins>
           <plugin>
             <artifactId>maven-source-plugin</artifactId>
-            <version>3.3.1</version>
+            <version>3.5.0</version>
             <configuration>
               <includes><include>dev/**/*.java</include></includes>
               <excludes><exclude>**/*.so</exclude><exclude>**/*.dylib</exclude><exclude>**/*.dll</exclude></excludes>
