@@ -173,7 +173,7 @@ class Go(Language):
     @cached_property
     def programs(self) -> Path:
         sources = [self.MODULE / "go.mod", *sorted(self.MODULE.rglob("*.go"))]
-        return Path(installed(f"compare-{building.GO.replace('=', '-')}", sources, self.install))
+        return Path(installed(f"compare-{building.GO}", sources, self.install))
 
     def install(self, directory: Path) -> None:
         building.go(self.MODULE, "build", "-ldflags=-s", "-o", directory, "./etcd", "./etcd-outage", "./redsync")

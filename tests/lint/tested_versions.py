@@ -21,7 +21,7 @@ PINS = {
         for name in ("Django", "SQLAlchemy", "Alembic", "psycopg", "asyncpg", "FastAPI", "Celery", "APScheduler")},
         "OpenTelemetry": "opentelemetry-sdk==", "redis-py": "(?m)^redis==",
         "Django REST framework": "djangorestframework==", "django-tenants": "django-tenants=="},
-    "Go": {"Go": "go-nocgo=", "pgx": r"/pgx/v\d+ v", "sqlc": "sqlc v", "GORM": "/gorm v", "sqlx": "/sqlx v",
+    "Go": {"Go": 'GO = "go', "pgx": r"/pgx/v\d+ v", "sqlc": "sqlc v", "GORM": "/gorm v", "sqlx": "/sqlx v",
            "gocron": r"/gocron/v\d+ v", "goose": "/goose@v", "OpenTelemetry": "/otel/sdk v"},
     "Node.js": {"Node.js": "nodejs=", "Drizzle": '"drizzle-orm": "', "Prisma": '"@prisma/(?:client|orm-postgres)": "',
                 "postgres.js": '(?:"postgres": "|npm:postgres@)', "NestJS": '"@nestjs/core": "',

@@ -11,16 +11,17 @@ from frameworks import installing
 from rig import BUILD, ROOT, output
 
 HERE = pathlib.Path(__file__).resolve().parent
-GO = "go-nocgo=1.26"
+GO = "go1.27.5"
 MODULE = "github.com/fencelock/fencelock/clients/go"
 PURE, NATIVE = f"{ROOT}/clients/go", f"{BUILD}/clients/go/package"
 PINS = "go.mod", "go.sum"
 
 
-def go(directory, *arguments):
-    program = installing.conda("go-nocgo" if installing.NEWEST else GO) / "go"
-    environment = dict(os.environ, GOROOT="", GOTOOLCHAIN="local", GOWORK="off", CC="gcc", CGO_ENABLED="1",
-                       GOFLAGS="-buildvcs=false -tags=libsqlite3")
+def go(directory, *arguments, **variables):
+    """Debian 12's Go cannot download another toolchain, so conda-forge's does."""
+    program = installing.conda("go-nocgo") / "go"
+    environment = dict(os.environ, GOROOT="", GOTOOLCHAIN=f"{GO}+auto" if installing.NEWEST else GO, GOWORK="off",
+                       CC="gcc", CGO_ENABLED="1", GOFLAGS="-buildvcs=false -tags=libsqlite3") | variables
     return output(program, *arguments, cwd=directory, env=environment, timeout=installing.INSTALL_SECONDS)
 
 

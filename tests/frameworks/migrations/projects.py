@@ -1,6 +1,5 @@
 """A small project for each migration tool. add() writes the next migration, and `command` runs all new ones."""
 import json
-import os
 import pathlib
 import re
 import textwrap
@@ -8,7 +7,7 @@ import textwrap
 from fence.stores import texts
 from fence.stores.postgresql_shop import TABLES
 from frameworks.go import building
-from frameworks.installing import INSTALL_SECONDS, NEWEST, conda, installed
+from frameworks.installing import NEWEST, conda, installed
 from frameworks.java import toolchain
 from frameworks.java.maven import FRUGAL, build
 from frameworks.node import runtime
@@ -148,9 +147,8 @@ class Goose(SqlFiles):
 
     @staticmethod
     def install(directory):
-        go, package = ("go-nocgo", re.sub("@.*", "@latest", GOOSE)) if NEWEST else (building.GO, GOOSE)
-        run(conda(go) / "go", "install", "-tags", UNUSED_DRIVERS, package, cwd=directory, timeout=INSTALL_SECONDS,
-            env=dict(os.environ, GOBIN=directory, GOROOT="", GOTOOLCHAIN="local"))
+        package = re.sub("@.*", "@latest", GOOSE) if NEWEST else GOOSE
+        building.go(directory, "install", "-tags", UNUSED_DRIVERS, package, GOBIN=str(directory), CGO_ENABLED="0")
 
     def sql(self, statements):
         return re.sub(r"(?ms)^DO .*^END \$\$;", r"-- +goose StatementBegin\n\g<0>\n-- +goose StatementEnd", statements)

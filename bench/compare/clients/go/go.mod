@@ -1,12 +1,12 @@
 module compare
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/fencelock/fencelock/clients/go v0.0.0
 	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/jackc/pgx/v5 v5.13.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/redis/go-redis/v9 v9.24.0
 	go.etcd.io/etcd/client/v3 v3.7.5
 )

@@ -4,18 +4,18 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.0</version>
+    <version>4.2.1</version>
     <relativePath/>
   </parent>
   <groupId>dev.fencelock.tests</groupId>
   <artifactId>boot4</artifactId>
   <properties>
-    <shedlock.version>7.10.1</shedlock.version>
+    <shedlock.version>7.12.0</shedlock.version>
     <mybatis.version>3.6.0</mybatis.version>
     <mybatis-spring.version>4.1.0</mybatis-spring.version>
     <!-- The versions that this release of Spring Boot chooses. -->
-    <hibernate.version>7.4.15.Final</hibernate.version>
-    <jooq.version>3.21.9</jooq.version>
+    <hibernate.version>7.4.18.Final</hibernate.version>
+    <jooq.version>3.21.10</jooq.version>
   </properties>
   <dependencies>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>

@@ -5,7 +5,7 @@
   <artifactId>jta</artifactId>
   <version>1</version>
   <properties>
-    <narayana.version>7.0.2.Final</narayana.version>
+    <narayana.version>7.3.4.Final</narayana.version>
   </properties>
   <dependencies>
     <dependency>
@@ -14,7 +14,7 @@
       <version>${narayana.version}</version>
     </dependency>
     <dependency><groupId>jakarta.transaction</groupId><artifactId>jakarta.transaction-api</artifactId><version>2.0.1</version></dependency>
-    <dependency><groupId>org.jboss.logging</groupId><artifactId>jboss-logging</artifactId><version>3.5.3.Final</version></dependency>
-    <dependency><groupId>org.postgresql</groupId><artifactId>postgresql</artifactId><version>42.7.4</version></dependency>
+    <dependency><groupId>org.jboss.logging</groupId><artifactId>jboss-logging</artifactId><version>3.6.3.Final</version></dependency>
+    <dependency><groupId>org.postgresql</groupId><artifactId>postgresql</artifactId><version>42.7.15</version></dependency>
   </dependencies>
 </project>

@@ -5,7 +5,7 @@
   <artifactId>kotlin</artifactId>
   <version>1</version>
   <properties>
-    <kotlin.version>2.4.21</kotlin.version>
+    <kotlin.version>2.5.0</kotlin.version>
     <coroutines.version>1.11.0</coroutines.version>
   </properties>
   <dependencies>

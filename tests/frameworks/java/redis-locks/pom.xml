@@ -4,14 +4,14 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.0</version>
+    <version>4.2.1</version>
     <relativePath/>
   </parent>
   <groupId>dev.fencelock.tests</groupId>
   <artifactId>redis-locks</artifactId>
   <properties>
-    <redisson.version>4.8.0</redisson.version>
-    <spring-integration.version>7.2.0</spring-integration.version>
+    <redisson.version>4.9.0</redisson.version>
+    <spring-integration.version>7.2.1</spring-integration.version>
   </properties>
   <dependencies>
     <dependency><groupId>org.redisson</groupId><artifactId>redisson</artifactId><version>${redisson.version}</version></dependency>

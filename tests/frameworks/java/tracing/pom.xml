@@ -5,7 +5,7 @@
   <artifactId>tracing</artifactId>
   <version>1</version>
   <properties>
-    <opentelemetry.version>1.68.0</opentelemetry.version>
+    <opentelemetry.version>1.69.1</opentelemetry.version>
   </properties>
   <dependencies>
     <dependency>
