@@ -59,7 +59,8 @@ var readOnlyServer = regexp.MustCompile(strings.Join([]string{
 	`ValidateConnect failed: (read only connection|server is in standby mode)`, // pgx with target_session_attrs
 	`session is read-only|server is in hot standby mode`,                       // lib/pq with target_session_attrs
 	`read-write mode during recovery|serializable mode in a hot standby`,       // PostgreSQL refuses the BEGIN with 0A000
-	`Error 1290\b.*read.only`, // MySQL names the option that forbids the statement
+	// MySQL names the option that forbids the statement.
+	`Error 1290\b.*read.only`,
 }, "|"))
 
 // failedConnectOfPgx appears in pgx's message for a failed connection attempt. pgx reports its connect_timeout as an
