@@ -18,12 +18,14 @@ from .stalls import JOB, PIPES, await_start
 HEARTBEAT_MAX_S = TTL_MS / 3 / 1000
 
 
-def crash(host: str) -> None:
-    """All processes stop before one dies: a process of `run` that outlived another would release the lock."""
+def crash(host: str) -> float:
+    """Returns the time. All processes stop before one dies: one that outlived another would release the lock."""
     processes = rig.started_with(host)
+    began = time.monotonic()
     for number in signal.SIGSTOP, signal.SIGKILL:
         for pid in sorted(processes, reverse=True):
             os.kill(pid, number)
+    return began
 
 
 def seconds_until_free(nodes: Nodes, name: str, crash_after_s: float) -> float:
@@ -33,8 +35,7 @@ def seconds_until_free(nodes: Nodes, name: str, crash_after_s: float) -> float:
         await_start(holder)
         with job(env=nodes.environment()) as waiter:
             time.sleep(crash_after_s)
-            crash(host)
-            crashed = time.monotonic()
+            crashed = crash(host)
             await_start(waiter)
             return time.monotonic() - crashed
 
@@ -48,4 +49,4 @@ def crashes(options: Namespace) -> None:
     moments = [HEARTBEAT_MAX_S * (1 + i / options.holders) for i in range(options.holders)]
     with Nodes() as nodes, ThreadPoolExecutor(options.holders) as pool:
         seconds = list(pool.map(partial(seconds_until_free, nodes), names, moments))
-    print(f"The locks were free after {min(seconds):.1f} to {max(seconds):.1f} s.")
+    print(f"The locks were free after {min(seconds):.2f} to {max(seconds):.2f} s.")
