@@ -1,0 +1,42 @@
+// The listeners of a lock's signal may inspect any number of other lost locks.
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, test } = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { Client } = require("fencelock");
+const { TestNode } = require("fencelock/testing");
+
+const MANY = 400, PATIENCE = 60000;
+const limit = { timeout: 2 * PATIENCE };
+let node;
+
+before(async () => { node = await TestNode.start(); });
+after(() => node.close());
+
+const newClient = () => new Client(node.endpoints, { ttl: 600000, timeout: PATIENCE });
+const acquireMany = (client, prefix, options) =>
+  Promise.all(Array.from({ length: MANY }, (_, i) => client.acquire(`${prefix}/${i}`, options)));
+const countLost = (locks) => locks.filter((lock) => lock.loss).length;
+
+test("each listener can read the loss of all locks, and none runs inside another", limit, async () => {
+  const client = newClient(), locks = await acquireMany(client, "shard"), counts = [];
+  let running = 0, mostRunning = 0;
+  for (const { signal } of locks) {
+    signal.addEventListener("abort", () => {
+      mostRunning = Math.max(mostRunning, ++running);
+      counts.push(countLost(locks));
+      running--;
+    });
+  }
+  await client.close();
+  assert.deepEqual([counts.length, counts.at(-1), mostRunning], [MANY, MANY, 1]);
+});
+
+test("a listener can read the loss of many expired leases", limit, async () => {
+  const client = newClient(), leases = await acquireMany(client, "item", { lease: 5000 });
+  const main = await client.acquire("main"), counts = [];
+  main.signal.addEventListener("abort", () => counts.push(countLost(leases)));
+  await sleep(5000);
+  await client.close();
+  assert.deepEqual(counts, [MANY]);
+});
