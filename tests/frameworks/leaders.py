@@ -471,7 +471,8 @@ class Java(StandAlone, unittest.TestCase):
 
     def command(self, code):
         code = replaced(code, {"ClientOptions()": "ClientOptions().timeout(java.time.Duration.ofSeconds(10))"})
-        return "java", *toolchain.FRUGAL, "-cp", toolchain.CORE, self.write("Main.java", JAVA % ("", code))
+        source = JAVA.removeprefix("package shop;") % ("", code)  # `java` wants a package in a folder of its name
+        return "java", *toolchain.FRUGAL, "-cp", toolchain.CORE, self.write("Main.java", source)
 
     def test_sigint_releases_the_lock(self):
         self.start()
