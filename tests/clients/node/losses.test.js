@@ -40,3 +40,13 @@ test("a listener can read the loss of many expired leases", limit, async () => {
   await client.close();
   assert.deepEqual(counts, [MANY]);
 });
+
+test("a wait under a lock's signal rejects with that loss, even if it has run out meanwhile", limit, async () => {
+  const client = newClient(), END = 1000;
+  await node.hold("inner");
+  const outer = await client.acquire("outer", { maxHold: END });
+  const inner = client.acquire("inner", { wait: 2 * END, signal: outer.signal });
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4 * END); // both events then come in one dispatch
+  await assert.rejects(inner, (error) => error === outer.signal.reason);
+  await client.close();
+});
