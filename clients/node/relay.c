@@ -9,6 +9,7 @@
  * Callbacks run only on the thread that owns the client (`dispatch` in fl_client_options). The file
  * is not linked with libfencelock: relay.js passes the functions that it needs.
  */
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 
@@ -37,11 +38,22 @@ static _Thread_local listener_function *listener;
  */
 EXPORTED void relay_run(object_function *function, void *object, listener_function *to)
 {
-    listener_function *outer = listener;
-
     listener = to;
     function(object);
-    listener = outer;
+    listener = NULL;
+}
+
+/*
+ * Inside relay_run(), calls another function with the same listener. Otherwise it does nothing, and
+ * returns false. A nested call cannot bring its own listener: koffi has 64 temporary callbacks, and
+ * frees them only when its outermost call returns.
+ */
+EXPORTED bool relay_run_nested(object_function *function, void *object)
+{
+    if (listener == NULL)
+        return false;
+    function(object);
+    return true;
 }
 
 static void relay(const char *event, void *ctx, int64_t number, const void *first,

@@ -7,6 +7,7 @@ const { Registry } = require("./registry");
 
 const LISTENER = koffi.pointer(koffi.proto("void", ["str", "uintptr_t", "int64_t", "void *", "void *"]));
 const runRelayed = relay.func("relay_run", "void", ["void *", "void *", LISTENER]);
+const runNested = relay.func("bool relay_run_nested(void *, void *)");
 const newResults = relay.func("void *relay_results_new()");
 const newResult = relay.func("void *relay_result_new(void *, uintptr_t, void *)");
 const freeResult = relay.func("void relay_result_free(void *)");
@@ -42,47 +43,12 @@ function deliver(event, ctx, number, first, second) {
   listeners.get(ctx)?.[event](number, first, second);
 }
 
-/** @type {Set<() => void>} */
-const postponed = new Set();
-let isDelivering = false;
-
-/**
- * Runs the application's code: now, or else when the current events and the earlier actions have ended. Such code can
- * call run() again, so inside a callback it would recurse once for each event, and use up koffi's temporary callbacks.
- * @param {() => void} action
- */
-function afterEvents(action) {
-  delivering(() => postponed.add(action));
-}
-
-/** The outermost call also runs the postponed actions. @param {() => void} step */
-function delivering(step) {
-  if (isDelivering) return step();
-  isDelivering = true;
-  try {
-    step();
-  } finally {
-    runPostponed();
-  }
-}
-
-function runPostponed() {
-  try {
-    for (const action of postponed) { // also those that are added meanwhile
-      postponed.delete(action);
-      action();
-    }
-  } finally {
-    isDelivering = false;
-  }
-}
-
 /**
  * Calls one of `functions` on a native object, and delivers the events of the callbacks that it runs.
  * @param {bigint} nativeFunction @param {bigint | null} object
  */
 function run(nativeFunction, object) {
-  delivering(() => runRelayed(nativeFunction, object, deliver));
+  if (!runNested(nativeFunction, object)) runRelayed(nativeFunction, object, deliver);
 }
 
 /**
@@ -114,4 +80,4 @@ function expectResult(number, free) {
   return allocated(newResult(results, number, free));
 }
 
-module.exports = { callbacks, functions, listeners, listen, run, afterEvents, atThreadEnd, expectResult, freeResult };
+module.exports = { callbacks, functions, listeners, listen, run, atThreadEnd, expectResult, freeResult };

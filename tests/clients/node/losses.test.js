@@ -1,12 +1,13 @@
-// The listeners of a lock's signal may inspect any number of other lost locks.
+// What the listeners of a lock's signal may do, and the order of a loss and the results that come with it.
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { Client } = require("fencelock");
+const { Client, LockTimeout } = require("fencelock");
 const { TestNode } = require("fencelock/testing");
 
-const MANY = 400, PATIENCE = 60000;
+const MANY = 80; // more than koffi's temporary callbacks
+const PATIENCE = 60000;
 const limit = { timeout: 2 * PATIENCE };
 let node;
 
@@ -16,20 +17,14 @@ after(() => node.close());
 const newClient = () => new Client(node.endpoints, { ttl: 600000, timeout: PATIENCE });
 const acquireMany = (client, prefix, options) =>
   Promise.all(Array.from({ length: MANY }, (_, i) => client.acquire(`${prefix}/${i}`, options)));
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 const countLost = (locks) => locks.filter((lock) => lock.loss).length;
 
-test("each listener can read the loss of all locks, and none runs inside another", limit, async () => {
+test("each listener can read the loss of all locks", limit, async () => {
   const client = newClient(), locks = await acquireMany(client, "shard"), counts = [];
-  let running = 0, mostRunning = 0;
-  for (const { signal } of locks) {
-    signal.addEventListener("abort", () => {
-      mostRunning = Math.max(mostRunning, ++running);
-      counts.push(countLost(locks));
-      running--;
-    });
-  }
+  for (const { signal } of locks) signal.addEventListener("abort", () => counts.push(countLost(locks)));
   await client.close();
-  assert.deepEqual([counts.length, counts.at(-1), mostRunning], [MANY, MANY, 1]);
+  assert.deepEqual([counts.length, counts.at(-1)], [MANY, MANY]);
 });
 
 test("a listener can read the loss of many expired leases", limit, async () => {
@@ -46,7 +41,17 @@ test("a wait under a lock's signal rejects with that loss, even if it has run ou
   await node.hold("inner");
   const outer = await client.acquire("outer", { maxHold: END });
   const inner = client.acquire("inner", { wait: 2 * END, signal: outer.signal });
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4 * END); // both events then come in one dispatch
+  block(4 * END); // both events then come in one dispatch
   await assert.rejects(inner, (error) => error === outer.signal.reason);
+  await client.close();
+});
+
+test("requests settle in the order of their answers", limit, async () => {
+  const client = newClient();
+  await node.hold("busy");
+  await client.acquire("opens the session");
+  const first = Promise.race([client.acquire("busy"), client.acquire("free")]);
+  block(1000);
+  await assert.rejects(first, LockTimeout);
   await client.close();
 });
