@@ -86,29 +86,14 @@ class Npm(Deployments, unittest.TestCase):
         shutil.copytree(modules.project(), cls.project, symlinks=True, dirs_exist_ok=True)
 
 
-class HoistedPnpm(Deployments, unittest.TestCase):
-    (settings,) = texts.examples("Deploy the native files", "yaml", "examples/node/file-tracing.md")
-
+class Pnpm(Deployments, unittest.TestCase):
     @classmethod
     def install(cls):
         pnpm = min(modules.project().glob("node_modules/@pnpm/*/pnpm"))  # the native program of this platform
-        (cls.project / "pnpm-workspace.yaml").write_text(cls.settings)
         for file in modules.PINS:
             shutil.copy(file, cls.project)
         modules.with_current_node(cls.project, pnpm, "import")
         modules.with_current_node(cls.project, pnpm, "add", "--ignore-scripts", "--prefer-offline", modules.PACKAGE)
-
-
-class DefaultPnpm(HoistedPnpm):
-    """The control for that setting: @vercel/nft takes a link to one of koffi's packages for a file."""
-
-    settings = "nodeLinker: isolated\n"
-
-    def test_nft(self):
-        self.assertRaisesRegex(AssertionError, r"koffi-linux-\w+ does not exist", super().test_nft)
-
-    def test_nitro(self):
-        self.assertRaisesRegex(AssertionError, r"koffi-linux-\w+ does not exist", super().test_nitro)
 
 
 unittest.main(verbosity=2)
