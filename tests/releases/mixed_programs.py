@@ -10,6 +10,8 @@ import unittest
 
 import interface
 import released
+from frameworks.installing import conda
+from frameworks.node.runtime import NODE
 
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
@@ -80,9 +82,9 @@ class Mixed(unittest.TestCase):
         sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
         changed = CHANGED | set(PYTHON_CHANGES.read_text().splitlines())
         python += [f"-k*.{case}" for case in set(re.findall(r"def (test_\w+)", sources)) - changed]
-        # A case also runs if the name of its parent matches.
-        kept = f"--test --test-name-pattern='^(?!<root>$|.*({'|'.join(NODE_CHANGES)}))'"
-        tests["client_node"]["cmd"] = [word.replace("--test", kept, 1) for word in tests["client_node"]["cmd"]]
+        # Debian's Node.js cannot skip cases.
+        node = f"{conda(NODE)}/node --test --test-skip-pattern='{'|'.join(NODE_CHANGES)}'"
+        tests["client_node"]["cmd"] = [word.replace("node --test", node, 1) for word in tests["client_node"]["cmd"]]
         tests["client_java"]["cmd"] += java_filter(build)  # the script adds the main class after its arguments
         # A released tree has no git history, from which its tests could read the releases before it.
         for commit in released.commits():

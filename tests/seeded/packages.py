@@ -16,6 +16,7 @@ from rig import BUILD, ROOT, run
 from seeded import package_bugs
 
 SECONDS = 1800
+JAVAC = "javac", "-J-XX:TieredStopAtLevel=1", "--release", "17"  # like the jars: some tests run on that JDK
 PYTHON_INSTALLED = f"{BUILD}/tests/clients/python-installed"
 # A program that does not compile or start has found nothing.
 FAILED_CASE = re.compile(r"^(?:--- FAIL: |FAIL: |\d+\) )(\w+)", re.MULTILINE)
@@ -46,7 +47,7 @@ def before_installed(installed):
 
 def java_jar(copy):
     jar = f"{BUILD}/clients/java/package/fencelock.jar"
-    run("javac", "-J-XX:TieredStopAtLevel=1", "-cp", f"{jar}:/usr/share/java/jna.jar",
+    run(*JAVAC, "-cp", f"{jar}:/usr/share/java/jna.jar",
         *(copy / file for file in package_bugs.JAVA_CLAIM), timeout=SECONDS)
     return {jar: f"{copy}:{jar}"}
 
@@ -58,7 +59,7 @@ def with_variables(**variables):
 def spring_classes(copy):
     from frameworks.java import toolchain  # needs database drivers, which `make lint` does not install
 
-    run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", f"{toolchain.CORE}:{toolchain.libraries('boot3')}",
+    run(*JAVAC, "-proc:none", "-cp", f"{toolchain.CORE}:{toolchain.libraries('boot3')}",
         *copy.rglob("*.java"), timeout=SECONDS)
     return with_variables(SEEDED_CLASSES=str(copy), ONLY="Change|SavedEntity")
 
