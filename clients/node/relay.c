@@ -30,27 +30,37 @@ struct result {
     object_function *free_object;
 };
 
-static _Thread_local listener_function *listener;
+/* A thread can load the package several times. `copy` is any address that tells the copies apart.
+ */
+struct receiver {
+    const void *copy;
+    listener_function *listener;
+};
+
+static _Thread_local struct receiver current;
 
 /*
  * Calls a library function that may run callbacks, and passes their events to the listener `to`.
  * Events that occur outside such a call are dropped.
  */
-EXPORTED void relay_run(object_function *function, void *object, listener_function *to)
+EXPORTED void relay_run(const void *copy, object_function *function, void *object,
+                        listener_function *to)
 {
-    listener = to;
+    struct receiver outer = current;
+
+    current = (struct receiver){copy, to};
     function(object);
-    listener = NULL;
+    current = outer;
 }
 
 /*
- * Inside relay_run(), calls another function with the same listener. Otherwise it does nothing, and
- * returns false. A nested call cannot bring its own listener: koffi has 64 temporary callbacks, and
- * frees them only when its outermost call returns.
+ * Inside relay_run() of the same copy, calls another function with the same listener. Otherwise it
+ * does nothing, and returns false. Nested calls cannot each bring a listener: koffi has 64
+ * temporary callbacks, and frees them only when its outermost call returns.
  */
-EXPORTED bool relay_run_nested(object_function *function, void *object)
+EXPORTED bool relay_run_nested(const void *copy, object_function *function, void *object)
 {
-    if (listener == NULL)
+    if (current.copy != copy)
         return false;
     function(object);
     return true;
@@ -59,8 +69,8 @@ EXPORTED bool relay_run_nested(object_function *function, void *object)
 static void relay(const char *event, void *ctx, int64_t number, const void *first,
                   const void *second)
 {
-    if (listener != NULL)
-        listener(event, ctx, number, first, second);
+    if (current.listener != NULL)
+        current.listener(event, ctx, number, first, second);
 }
 
 /* ---- Results ---- */

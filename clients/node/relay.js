@@ -6,8 +6,8 @@ const { koffi, host, library, relay } = require("./load");
 const { Registry } = require("./registry");
 
 const LISTENER = koffi.pointer(koffi.proto("void", ["str", "uintptr_t", "int64_t", "void *", "void *"]));
-const runRelayed = relay.func("relay_run", "void", ["void *", "void *", LISTENER]);
-const runNested = relay.func("bool relay_run_nested(void *, void *)");
+const runRelayed = relay.func("relay_run", "void", ["void *", "void *", "void *", LISTENER]);
+const runNested = relay.func("bool relay_run_nested(void *, void *, void *)");
 const newResults = relay.func("void *relay_results_new()");
 const newResult = relay.func("void *relay_result_new(void *, uintptr_t, void *)");
 const freeResult = relay.func("void relay_result_free(void *)");
@@ -48,7 +48,7 @@ function deliver(event, ctx, number, first, second) {
  * @param {bigint} nativeFunction @param {bigint | null} object
  */
 function run(nativeFunction, object) {
-  if (!runNested(nativeFunction, object)) runRelayed(nativeFunction, object, deliver);
+  if (!runNested(results, nativeFunction, object)) runRelayed(results, nativeFunction, object, deliver);
 }
 
 /**

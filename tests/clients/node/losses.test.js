@@ -1,6 +1,7 @@
 // What the listeners of a lock's signal may do, and the order of a loss and the results that come with it.
 "use strict";
 const assert = require("node:assert/strict");
+const path = require("node:path");
 const { after, before, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Client, LockTimeout } = require("fencelock");
@@ -54,4 +55,21 @@ test("requests settle in the order of their answers", limit, async () => {
   block(1000);
   await assert.rejects(first, LockTimeout);
   await client.close();
+});
+
+test("a listener can use a second copy of the package, as after a hot reload", limit, async () => {
+  const folder = path.dirname(require.resolve("fencelock")) + path.sep;
+  for (const file of Object.keys(require.cache)) if (file.startsWith(folder)) delete require.cache[file];
+  const client = newClient(), reloaded = new (require("fencelock").Client)(node.endpoints, { timeout: PATIENCE });
+  const lease = await reloaded.acquire("expires", { lease: 5000 }), lock = await client.acquire("old copy");
+  await sleep(5000);
+  let answer;
+  lock.signal.addEventListener("abort", () => {
+    answer = reloaded.describe("expires");
+    block(1000);
+    assert(lease.loss); // dispatches the answer
+  });
+  await client.close();
+  assert(Array.isArray((await answer).holders));
+  await reloaded.close();
 });
