@@ -111,7 +111,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.7.0</version>
+        <version>3.6.1</version> <!-- later ones refuse Debian 12's Maven -->
         <configuration>
           <environmentVariables><FENCELOCK_BIN>${fencelock.build}/bin</FENCELOCK_BIN></environmentVariables>
         </configuration>
@@ -137,7 +137,7 @@
         <plugins>
           <plugin>
             <artifactId>maven-source-plugin</artifactId>
-            <version>3.5.0</version>
+            <version>3.4.0</version> <!-- later ones refuse Debian 12's Maven -->
             <configuration>
               <includes><include>dev/**/*.java</include></includes>
               <excludes><exclude>**/*.so</exclude><exclude>**/*.dylib</exclude><exclude>**/*.dll</exclude></excludes>

@@ -93,7 +93,7 @@
         <plugins>
           <plugin>
             <artifactId>maven-source-plugin</artifactId>
-            <version>3.5.0</version>
+            <version>3.4.0</version> <!-- later ones refuse Debian 12's Maven -->
             <configuration><includes><include>dev/**/*.java</include></includes></configuration>
             <executions><execution><goals><goal>jar-no-fork</goal></goals></execution></executions>
           </plugin>
