@@ -310,34 +310,6 @@ BEGIN
     END IF;
 END //
 
--- Stores `new_token` for the resource. Fails if a higher token has been seen, or if the transaction's
--- snapshot is outdated.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
-    the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
-BEGIN
-    DECLARE the_alias BLOB;
-    DECLARE latest BIGINT UNSIGNED;
-
-    IF the_resource IS NULL OR new_token IS NULL OR new_token <= 0 THEN
-        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
-            MESSAGE_TEXT = 'fencelock: a claim needs a resource and a token above 0';
-    END IF;
-    CALL fencelock_alias(the_resource, the_alias);
-    CALL fencelock_lock_row(the_resource, new_token, latest);
-    CALL fencelock_check_snapshot(the_resource);
-    IF the_alias IS NOT NULL THEN
-        CALL fencelock_lock_row(the_alias, new_token, latest);
-        CALL fencelock_check_snapshot(the_alias);
-        CALL fencelock_refuse_after_permit(the_alias, new_token);
-    END IF;
-    CALL fencelock_refuse_after_permit(the_resource, new_token);
-    CALL fencelock_claim_row(the_resource, new_token);
-    IF the_alias IS NOT NULL THEN
-        CALL fencelock_claim_row(the_alias, new_token);
-    END IF;
-END //
-
 -- Not an error: a program may only ask whether its token is current. A savepoint lasts exactly where
 -- row locks do: in a transaction, and in a trigger.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_warn_of_autocommit */ /*M! DO 0 */ //
@@ -354,44 +326,6 @@ BEGIN
         SIGNAL SQLSTATE '01000' SET MYSQL_ERRNO = 32006,
             MESSAGE_TEXT = 'fencelock: a check outside a transaction protects nothing; START TRANSACTION first';
     END IF;
-END //
-
--- Fails unless `own_token` was claimed and is still the highest. The row stays locked until the
--- transaction ends.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_check */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
-    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
-BEGIN
-    DECLARE the_alias BLOB;
-    DECLARE seen BIGINT;
-    DECLARE the_key VARBINARY(512) DEFAULT the_resource;
-    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
-    DECLARE EXIT HANDLER FOR 1020 BEGIN
-        CALL fencelock_refuse_if_stale(the_resource, own_token);
-        CALL fencelock_refuse_snapshot();
-    END;
-
-    CALL fencelock_alias(the_resource, the_alias);
-    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
-    IF the_alias IS NOT NULL AND IFNULL(seen, 0) < own_token THEN -- claimed on another connection?
-        SET the_key = the_alias;
-        SELECT token INTO seen FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
-    END IF;
-    IF seen > own_token THEN
-        CALL fencelock_refuse(own_token, seen);
-    END IF;
-    IF seen IS NULL OR own_token IS NULL OR seen < own_token THEN
-        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32002,
-            MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
-    END IF;
-    CALL fencelock_check_snapshot(the_key);
-    CALL fencelock_refuse_after_permit(the_resource, own_token);
-    UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_resource;
-    IF the_alias IS NOT NULL THEN
-        CALL fencelock_refuse_after_permit(the_alias, own_token);
-        CALL fencelock_claim_row(the_alias, own_token);
-    END IF;
-    CALL fencelock_warn_of_autocommit();
 END //
 
 -- Reads MariaDB's settings directly, because information_schema takes a hundred times as long. A
@@ -470,6 +404,72 @@ BEGIN
     IF latest IS NOT NULL THEN
         CALL fencelock_check_snapshot(the_key);
     END IF;
+END //
+
+-- Stores `new_token` for the resource. Fails if a higher token has been seen, or if the transaction's
+-- snapshot is outdated.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
+    the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_alias BLOB;
+    DECLARE latest BIGINT UNSIGNED;
+
+    IF the_resource IS NULL OR new_token IS NULL OR new_token <= 0 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: a claim needs a resource and a token above 0';
+    END IF;
+    CALL fencelock_alias(the_resource, the_alias);
+    CALL fencelock_lock_row(the_resource, new_token, latest);
+    CALL fencelock_check_snapshot(the_resource);
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_lock_row(the_alias, new_token, latest);
+        CALL fencelock_check_snapshot(the_alias);
+        CALL fencelock_refuse_after_permit(the_alias, new_token);
+    END IF;
+    CALL fencelock_refuse_after_permit(the_resource, new_token);
+    CALL fencelock_claim_row(the_resource, new_token);
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_claim_row(the_alias, new_token);
+    END IF;
+END //
+
+-- Fails unless `own_token` was claimed and is still the highest. The row stays locked until the
+-- transaction ends.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_check */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
+    the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_alias BLOB;
+    DECLARE seen BIGINT;
+    DECLARE the_key VARBINARY(512) DEFAULT the_resource;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+    DECLARE EXIT HANDLER FOR 1020 BEGIN
+        CALL fencelock_refuse_if_stale(the_resource, own_token);
+        CALL fencelock_refuse_snapshot();
+    END;
+
+    CALL fencelock_alias(the_resource, the_alias);
+    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
+    IF the_alias IS NOT NULL AND IFNULL(seen, 0) < own_token THEN -- claimed on another connection?
+        SET the_key = the_alias;
+        SELECT token INTO seen FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
+    END IF;
+    IF seen > own_token THEN
+        CALL fencelock_refuse(own_token, seen);
+    END IF;
+    IF seen IS NULL OR own_token IS NULL OR seen < own_token THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32002,
+            MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
+    END IF;
+    CALL fencelock_check_snapshot(the_key);
+    CALL fencelock_refuse_after_permit(the_resource, own_token);
+    UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_resource;
+    IF the_alias IS NOT NULL THEN
+        CALL fencelock_refuse_after_permit(the_alias, own_token);
+        CALL fencelock_claim_row(the_alias, own_token);
+    END IF;
+    CALL fencelock_warn_of_autocommit();
 END //
 
 -- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
