@@ -20,8 +20,7 @@
 --
 -- At REPEATABLE READ, a transaction sees the database as of its first plain SELECT. If that snapshot
 -- lacks what the previous holder committed, a claim or check raises SQLSTATE 40001, error 32007:
--- ROLLBACK, and repeat the transaction. That needs a MariaDB with innodb_snapshot_isolation, which
--- may be off. On other servers, claim or check before any SELECT, or use fencelock_join().
+-- ROLLBACK, and repeat the transaction.
 --
 -- An equal token is accepted: one holder may write twice. A lower one raises SQLSTATE 45000, error
 -- 32001, and changes nothing: ROLLBACK, and acquire the lock again.
@@ -225,15 +224,23 @@ BEGIN
     END IF;
 END //
 
--- A claim must not take the transaction's snapshot: after a later SELECT ... FOR UPDATE, a plain read
--- would miss the commit for which it waited. So claims use only locking reads.
---
--- This one fails if there is a snapshot, and the locked row `the_key` has changed since. The server then
--- rolls back the whole transaction. A server that lacks the variable cannot even parse it, and does nothing.
+-- A claim should not take the transaction's snapshot: after a later SELECT ... FOR UPDATE, a plain read
+-- would miss the commit for which it waited. With innodb_snapshot_isolation, a locking read finds an
+-- outdated snapshot without taking one. Other servers need a plain read.
+/*!80000 DO 0 */ /*M! SET @fencelock_test = IF(
+    EXISTS (SELECT 1 FROM information_schema.global_variables WHERE variable_name = 'innodb_snapshot_isolation'),
+    'server', 'compare') */ //
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_choose_snapshot_test */ /*M! DO 0 */ //
+/*!80000 CREATE PROCEDURE fencelock_choose_snapshot_test(OUT snapshot_test VARBINARY(8)) SQL SECURITY DEFINER
+    SET snapshot_test = 'compare' */
+/*M! EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE PROCEDURE fencelock_choose_snapshot_test(
+    OUT snapshot_test VARBINARY(8)) SQL SECURITY DEFINER SET snapshot_test = ', QUOTE(@fencelock_test)) */ //
+
+-- Fails if there is a snapshot, and the locked row `the_key` has changed since. The server then rolls
+-- back the whole transaction. A server that lacks the variable cannot even parse it, and does nothing.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_check_snapshot */ /*M! DO 0 */ //
 /*!80000 CREATE PROCEDURE fencelock_check_snapshot(the_key VARBINARY(512)) SQL SECURITY DEFINER DO 0 */
-/*M! SET @fencelock_body = IF(
-    EXISTS (SELECT 1 FROM information_schema.global_variables WHERE variable_name = 'innodb_snapshot_isolation'),
+/*M! SET @fencelock_body = IF(@fencelock_test = 'server',
     'BEGIN
         DECLARE n_rows INT;
         DECLARE EXIT HANDLER FOR 1020 CALL fencelock_refuse_snapshot();
@@ -244,30 +251,6 @@ END //
     'DO 0') */ //
 /*!80000 DO 0 */ /*M! EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE PROCEDURE fencelock_check_snapshot(
     the_key VARBINARY(512)) SQL SECURITY DEFINER ', @fencelock_body) */ //
-
--- Fails if a slot of the resource has a higher token. A locking scan also locks the gap up to the next
--- row, where other resources insert theirs. So a row of our own ends the scan. That row stays, because
--- an insert waits for any reader that has locked the gap, which only a first claim should do.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_refuse_after_permit */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_refuse_after_permit(
-    the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
-BEGIN
-    DECLARE after_slots VARBINARY(514) DEFAULT CONCAT(the_key, X'1F3A');
-    DECLARE seen BIGINT;
-    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
-    DECLARE EXIT HANDLER FOR 1020 CALL fencelock_refuse_snapshot();
-
-    IF LENGTH(after_slots) <= 512 THEN
-        INSERT INTO fencelock_fence (resource, token) VALUES (after_slots, 1) ON DUPLICATE KEY UPDATE token = token;
-        SELECT token INTO seen FROM fencelock_fence FORCE INDEX (PRIMARY)
-            WHERE resource BETWEEN CONCAT(the_key, X'1F30') AND after_slots
-                AND (token > own_token OR resource = after_slots)
-            ORDER BY resource LIMIT 1 FOR UPDATE;
-    END IF;
-    IF seen > own_token THEN
-        CALL fencelock_refuse(own_token, seen);
-    END IF;
-END //
 
 -- Locks the row, but does not change it: a transaction sees a row that it has changed, whatever its
 -- snapshot, so fencelock_check_snapshot() would pass.
@@ -293,18 +276,32 @@ BEGIN
     END IF;
 END //
 
+-- Stores the token in one row. Fails if that row, or the row of one of its slots, has a higher token.
+--
+-- A locking scan of the slots also locks the gap up to the next row, where other resources insert theirs.
+-- So a row of our own ends the scan. That row stays, because an insert waits for any reader that has
+-- locked the gap, which only a first claim should do. A key that leaves no room for it has no slots.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_row */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_row(
     the_key VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
 BEGIN
+    DECLARE last_key VARBINARY(512) DEFAULT IF(LENGTH(the_key) <= 510, CONCAT(the_key, X'1F3A'), the_key);
     DECLARE seen BIGINT;
+    DECLARE EXIT HANDLER FOR 1020 BEGIN
+        CALL fencelock_refuse_if_stale(the_key, new_token);
+        CALL fencelock_refuse_snapshot();
+    END;
 
-    INSERT INTO fencelock_fence (resource, token) VALUES (the_key, new_token)
+    -- One statement inserts each row or locks it. It waits for a concurrent insert of the same row.
+    INSERT INTO fencelock_fence (resource, token, checks) VALUES (the_key, new_token, 1), (last_key, 1, 0)
         ON DUPLICATE KEY UPDATE
-            checks = checks + (token <= new_token),
-            claimed_at = IF(token < new_token, CURRENT_TIMESTAMP, claimed_at),
-            token = GREATEST(token, new_token);
-    SELECT token INTO seen FROM fencelock_fence WHERE resource = the_key FOR UPDATE;
+            checks = checks + (resource = the_key AND token <= new_token),
+            claimed_at = IF(resource = the_key AND token < new_token, CURRENT_TIMESTAMP, claimed_at),
+            token = IF(resource = the_key, GREATEST(token, new_token), token);
+    SELECT token INTO seen FROM fencelock_fence FORCE INDEX (PRIMARY)
+        WHERE (resource = the_key OR resource BETWEEN CONCAT(the_key, X'1F30') AND last_key)
+            AND (token > new_token OR resource = last_key)
+        ORDER BY resource LIMIT 1 FOR UPDATE;
     IF seen > new_token THEN
         CALL fencelock_refuse(new_token, seen);
     END IF;
@@ -406,32 +403,89 @@ BEGIN
     END IF;
 END //
 
+-- Fails if the transaction's snapshot lacks the last transaction of a holder. It works on every server,
+-- and leaves the caller's earlier writes and savepoints in place, unless the session has
+-- innodb_snapshot_isolation on.
+--
+-- It compares `checks`, which each transaction of a holder changes, with a plain read. That read takes
+-- a snapshot, and the rollback drops it again only if the transaction used no table before.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_compare_snapshot */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_compare_snapshot(
+    the_key VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
+BEGIN
+    DECLARE latest, visible BIGINT UNSIGNED;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+
+    SAVEPOINT fencelock_before_snapshot;
+    IF is_shared THEN
+        CALL fencelock_lock_row_shared(the_key, own_token, latest);
+    ELSE
+        CALL fencelock_lock_row(the_key, own_token, latest);
+    END IF;
+    IF latest IS NOT NULL THEN
+        SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_key;
+        IF NOT latest <=> visible THEN
+            CALL fencelock_refuse_snapshot();
+        END IF;
+        BEGIN
+            DECLARE CONTINUE HANDLER FOR 1305 BEGIN END; -- autocommit has no savepoints
+            ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
+        END;
+    END IF;
+END //
+
+-- Makes one claim or shared check. `snapshot_test` says how it finds an outdated snapshot:
+--
+--   none     The caller knows that the transaction has no snapshot.
+--   compare  By fencelock_compare_snapshot().
+--   server   By fencelock_check_snapshot(), which is for servers with innodb_snapshot_isolation.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_enter */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_enter(
+    the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN, snapshot_test VARBINARY(8)) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_alias BLOB;
+    DECLARE latest BIGINT UNSIGNED;
+
+    IF the_resource IS NULL OR own_token IS NULL OR own_token <= 0 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
+            MESSAGE_TEXT = 'fencelock: a claim or check needs a resource and a token above 0';
+    END IF;
+    IF is_shared THEN
+        CALL fencelock_require_one_server();
+    END IF;
+    IF snapshot_test = 'compare' THEN
+        CALL fencelock_compare_snapshot(the_resource, own_token, is_shared);
+    END IF;
+    CALL fencelock_alias(the_resource, the_alias);
+    IF is_shared THEN
+        CALL fencelock_share_row(the_resource, own_token);
+        IF the_alias IS NOT NULL THEN
+            CALL fencelock_share_row(the_alias, own_token);
+        END IF;
+    ELSE
+        IF snapshot_test = 'server' THEN
+            CALL fencelock_lock_row(the_resource, own_token, latest);
+            CALL fencelock_check_snapshot(the_resource);
+        END IF;
+        CALL fencelock_claim_row(the_resource, own_token);
+        IF the_alias IS NOT NULL THEN
+            CALL fencelock_lock_row(the_alias, own_token, latest);
+            CALL fencelock_check_snapshot(the_alias);
+            CALL fencelock_claim_row(the_alias, own_token);
+        END IF;
+    END IF;
+END //
+
 -- Stores `new_token` for the resource. Fails if a higher token has been seen, or if the transaction's
 -- snapshot is outdated.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
     the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
 BEGIN
-    DECLARE the_alias BLOB;
-    DECLARE latest BIGINT UNSIGNED;
+    DECLARE snapshot_test VARBINARY(8);
 
-    IF the_resource IS NULL OR new_token IS NULL OR new_token <= 0 THEN
-        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
-            MESSAGE_TEXT = 'fencelock: a claim needs a resource and a token above 0';
-    END IF;
-    CALL fencelock_alias(the_resource, the_alias);
-    CALL fencelock_lock_row(the_resource, new_token, latest);
-    CALL fencelock_check_snapshot(the_resource);
-    IF the_alias IS NOT NULL THEN
-        CALL fencelock_lock_row(the_alias, new_token, latest);
-        CALL fencelock_check_snapshot(the_alias);
-        CALL fencelock_refuse_after_permit(the_alias, new_token);
-    END IF;
-    CALL fencelock_refuse_after_permit(the_resource, new_token);
-    CALL fencelock_claim_row(the_resource, new_token);
-    IF the_alias IS NOT NULL THEN
-        CALL fencelock_claim_row(the_alias, new_token);
-    END IF;
+    CALL fencelock_choose_snapshot_test(snapshot_test);
+    CALL fencelock_enter(the_resource, new_token, FALSE, snapshot_test);
 END //
 
 -- Fails unless `own_token` was claimed and is still the highest. The row stays locked until the
@@ -442,7 +496,6 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check(
 BEGIN
     DECLARE the_alias BLOB;
     DECLARE seen BIGINT;
-    DECLARE the_key VARBINARY(512) DEFAULT the_resource;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
     DECLARE EXIT HANDLER FOR 1020 BEGIN
         CALL fencelock_refuse_if_stale(the_resource, own_token);
@@ -450,9 +503,9 @@ BEGIN
     END;
 
     CALL fencelock_alias(the_resource, the_alias);
+    SAVEPOINT fencelock_before_check;
     SELECT token INTO seen FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
     IF the_alias IS NOT NULL AND IFNULL(seen, 0) < own_token THEN -- claimed on another connection?
-        SET the_key = the_alias;
         SELECT token INTO seen FROM fencelock_fence WHERE resource = the_alias FOR UPDATE;
     END IF;
     IF seen > own_token THEN
@@ -462,13 +515,12 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32002,
             MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
     END IF;
-    CALL fencelock_check_snapshot(the_key);
-    CALL fencelock_refuse_after_permit(the_resource, own_token);
-    UPDATE fencelock_fence SET checks = checks + 1 WHERE resource = the_resource;
-    IF the_alias IS NOT NULL THEN
-        CALL fencelock_refuse_after_permit(the_alias, own_token);
-        CALL fencelock_claim_row(the_alias, own_token);
-    END IF;
+    -- After these reads, the claim could not drop a snapshot that it takes.
+    BEGIN
+        DECLARE CONTINUE HANDLER FOR 1305 BEGIN END; -- autocommit has no savepoints
+        ROLLBACK TO SAVEPOINT fencelock_before_check;
+    END;
+    CALL fencelock_claim(the_resource, own_token);
     CALL fencelock_warn_of_autocommit();
 END //
 
@@ -478,18 +530,10 @@ END //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
     the_resource VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
 BEGIN
-    DECLARE the_alias BLOB;
+    DECLARE snapshot_test VARBINARY(8);
 
-    IF the_resource IS NULL OR own_token IS NULL OR own_token <= 0 THEN
-        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
-            MESSAGE_TEXT = 'fencelock: a check needs a resource and a token above 0';
-    END IF;
-    CALL fencelock_require_one_server();
-    CALL fencelock_alias(the_resource, the_alias);
-    CALL fencelock_share_row(the_resource, own_token);
-    IF the_alias IS NOT NULL THEN
-        CALL fencelock_share_row(the_alias, own_token);
-    END IF;
+    CALL fencelock_choose_snapshot_test(snapshot_test);
+    CALL fencelock_enter(the_resource, own_token, TRUE, snapshot_test);
     CALL fencelock_warn_of_autocommit();
 END //
 
@@ -509,39 +553,14 @@ BEGIN
     CALL fencelock_claim(the_key, new_token);
 END //
 
--- A claim or shared check that refuses an outdated snapshot on every server. That refusal leaves the
--- caller's earlier writes and savepoints in place, unless the session has innodb_snapshot_isolation on.
--- It compares `checks`, which each transaction of a holder changes, with a plain read. That read takes
--- a snapshot, and the rollback drops it again only if the transaction used no table before.
+-- A claim or shared check for a transaction that should survive the refusal of an outdated snapshot.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_join */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_join(
     the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
 BEGIN
-    DECLARE latest, visible BIGINT UNSIGNED;
-    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
-
-    IF the_resource IS NOT NULL AND own_token > 0 THEN
-        SAVEPOINT fencelock_before_snapshot;
-        IF is_shared THEN
-            CALL fencelock_lock_row_shared(the_resource, own_token, latest);
-        ELSE
-            CALL fencelock_lock_row(the_resource, own_token, latest);
-        END IF;
-        IF latest IS NOT NULL THEN
-            SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_resource;
-            IF NOT latest <=> visible THEN
-                CALL fencelock_refuse_snapshot();
-            END IF;
-            BEGIN
-                DECLARE CONTINUE HANDLER FOR 1305 BEGIN END; -- autocommit has no savepoints
-                ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
-            END;
-        END IF;
-    END IF;
+    CALL fencelock_enter(the_resource, own_token, is_shared, 'compare');
     IF is_shared THEN
-        CALL fencelock_check_shared(the_resource, own_token);
-    ELSE
-        CALL fencelock_claim(the_resource, own_token);
+        CALL fencelock_warn_of_autocommit();
     END IF;
 END //
 
@@ -601,12 +620,8 @@ BEGIN
         CALL fencelock_read_claim(entry, kind, own_token, the_resource);
         IF kind = 'c' THEN
             CALL fencelock_check(the_resource, own_token);
-        ELSEIF may_have_read THEN
-            CALL fencelock_join(the_resource, own_token, kind = 's');
-        ELSEIF kind = 's' THEN
-            CALL fencelock_check_shared(the_resource, own_token);
         ELSE
-            CALL fencelock_claim(the_resource, own_token);
+            CALL fencelock_enter(the_resource, own_token, kind = 's', IF(may_have_read, 'compare', 'none'));
         END IF;
     END WHILE;
 END //

@@ -38,7 +38,7 @@ MUTANTS = [
     ("sqlite.sql", "NOT EXISTS (", "0 AND (",
      "check takes tokens that nobody claimed"),
     ("mysql.sql", "IF seen > new_token THEN", "IF FALSE THEN", "claim refuses nothing"),
-    ("mysql.sql", "token = GREATEST(token, new_token)", "token = token", "claim raises nothing"),
+    ("mysql.sql", "GREATEST(token, new_token)", "token", "claim raises nothing"),
     ("mysql.sql", "the_resource FOR UPDATE;", "the_resource;", "check reads without a lock"),
     ("mysql.sql", "VARBINARY(512)", "VARCHAR(512)", "resources that look alike are one"),
     ("mysql.sql", " LOCK IN SHARE MODE;", ";", "a claim does not wait for readers"),
@@ -125,16 +125,19 @@ STORE_MUTANTS = {
     ("mysql.sql", "snapshots.MariaDB"): [
         ("CALL fencelock_check_snapshot(the_key);", "DO 0;", "a shared check accepts an old snapshot"),
         ("innodb_snapshot_isolation = ON", "innodb_snapshot_isolation = OFF", "a claim accepts an old snapshot"),
-        ("token > own_token OR", "FALSE OR", "a permit does not fence out an exclusive holder"),
+        ("token > new_token OR", "token > new_token AND resource = the_key OR", "a permit does not fence out an exclusive holder"),
     ],
     ("mysql.sql", "snapshots.OlderMariaDB"): [
         ("IF NOT latest <=> visible THEN", "IF FALSE THEN", "a join accepts an old snapshot"),
         ("ROLLBACK TO SAVEPOINT fencelock_before_snapshot", "DO 0", "a join takes the snapshot"),
+        ("'server', 'compare') */", "'server', 'none') */", "a claim in plain SQL accepts an old snapshot"),
+        ("ROLLBACK TO SAVEPOINT fencelock_before_check", "DO 0", "a check takes the snapshot"),
+        ("(the_key, new_token, 1)", "(the_key, new_token, 0)", "a holder misses its own first transaction"),
         ("has_begun OR @@autocommit", "TRUE", "a set that begins the transaction takes the snapshot"),
     ],
     ("mysql.sql", "store_mysql.Kit"): [
         ("GET_LOCK('fencelock_load', 60)", "0", "concurrent loads collide"),
-        ("CALL fencelock_claim_row(the_alias, new_token);", "DO 0;", "each character set has its own fence"),
+        ("CALL fencelock_claim_row(the_alias, own_token);", "DO 0;", "each character set has its own fence"),
     ],
     ("sqlite.sql", "store_sqlite"): [
         ("CREATE VIEW fencelock_loading AS SELECT 1;\nDROP VIEW fencelock_loading;", "", "a reload cannot wait"),

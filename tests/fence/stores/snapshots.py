@@ -1,4 +1,4 @@
-"""On MariaDB and MySQL, a claim or check refuses a snapshot that lacks the last holder's commit, and takes none."""
+"""On MariaDB and MySQL, a claim or check refuses a snapshot that lacks the last holder's commit."""
 import concurrent.futures
 import itertools
 import pathlib
@@ -34,12 +34,13 @@ class EveryServer(MysqlSuite):
         self.assertEqual(self.payments(name, on=side), 1, calls)
         self.sql("COMMIT", on=side)
 
-    def test_no_call_takes_the_snapshot(self):
+    def test_no_call_that_begins_a_transaction_takes_the_snapshot(self):
         for number, call in enumerate((*CALLS.values(), *JOINS)):
             for token in 5, 7:  # without a row, and with one
                 self.assert_sees_a_later_commit(f"{number}/{token}", call.format(number, token))
-                self.claim(str(number), token)
-        self.assert_sees_a_later_commit("set", "check('0', 7)", *(call.format(1, 8) for call in CALLS.values()))
+                if call != CALLS["permit"]:  # which would then lock two rows, like a set
+                    self.claim(str(number), token)
+        self.assert_sees_a_later_commit("check", "check('0', 7)")
 
     def test_a_set_that_begins_the_transaction_takes_no_snapshot(self):
         side = self.sides[0]
@@ -52,6 +53,13 @@ class EveryServer(MysqlSuite):
         self.claim("c", 1)
         with self.assertRaisesRegex(pymysql.Error, "32007"):
             self.sql("CALL fencelock_claim_all('x 2 63,', NULL, 'join')", on=side)
+
+    def test_a_list_refuses_a_snapshot_that_lacks_the_same_holders_first_transaction(self):
+        self.begin_and_read(self.sides[0])
+        for statement in "BEGIN", "CALL fencelock_claim_all('x 2 61,', NULL, 'begun')", "COMMIT":
+            self.sql(statement)
+        with self.assertRaisesRegex(pymysql.Error, "32007"):
+            self.sql("CALL fencelock_claim_all('x 2 61,', NULL, 'join')", on=self.sides[0])
 
     def test_a_list_keeps_a_transaction_read_only(self):
         side = self.sides[0]
@@ -190,8 +198,6 @@ class EveryServer(MysqlSuite):
                 self.claim(name, 1)
             self.roll_back(self.sides[0])
 
-
-class MariaDB(EveryServer, unittest.TestCase):
     def test_a_call_after_a_read_fails_only_if_a_holder_has_committed_since(self):
         side = self.sides[0]
         for how, token in itertools.product(CALLS, (5, 7)):  # without a row, and with one
@@ -221,7 +227,27 @@ class MariaDB(EveryServer, unittest.TestCase):
         self.assertRaisesRegex(pymysql.Error, "32007|1020", self.sql, "DELETE FROM payment", on=self.sides[0])
 
 
-class OlderMariaDB(EveryServer, unittest.TestCase):
+class MariaDB(EveryServer, unittest.TestCase):
+    def test_later_calls_take_no_snapshot_either(self):
+        for name in "ab":
+            self.claim(name, 7)
+        self.assert_sees_a_later_commit("set", "check('a', 7)", *(call.format("b", 8) for call in CALLS.values()))
+
+
+class WithoutSnapshotIsolation(EveryServer):
+    def test_a_second_call_takes_the_snapshot_so_a_third_refuses_a_later_commit(self):
+        for name in "abc":
+            self.claim(name, 1)
+        for how in CALLS:
+            self.sql("BEGIN", on=self.sides[0])
+            for name in "ab":
+                self.enter("claim", name, 2, self.sides[0])
+            self.claim("c", 1)
+            self.assertRaisesRegex(pymysql.Error, "32007", self.enter, how, "c", 2, self.sides[0])
+            self.roll_back(self.sides[0])
+
+
+class OlderMariaDB(WithoutSnapshotIsolation, unittest.TestCase):
     def setUp(self):
         super().setUp(KIT.replace("'innodb_snapshot_isolation'", "'no_such_variable'") + TABLES)
 
@@ -241,7 +267,7 @@ class OlderMariaDB(EveryServer, unittest.TestCase):
             self.assertRaisesRegex(pymysql.Error, "32007", call.result)
 
 
-class MySQL(EveryServer, unittest.TestCase):
+class MySQL(WithoutSnapshotIsolation, unittest.TestCase):
     make_server = mysql_servers.MySQL
 
     def has_waiter(self):  # MySQL's status of InnoDB omits a transaction that has only read

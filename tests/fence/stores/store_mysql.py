@@ -389,7 +389,7 @@ class Galera(MysqlSuite, unittest.TestCase):
             self.assert_paid_once_in_each_shape()
 
     def test_a_check_and_an_equal_claim_must_change_their_row(self):
-        without_scan = KIT.replace("IF LENGTH(after_slots) <= 512", "IF FALSE")  # whose own row also conflicts
+        without_scan = KIT.replace("LENGTH(the_key) <= 510", "FALSE")  # whose own row also conflicts
         self.setUp(without_scan.replace("checks + ", "checks + 0 * ") + TABLES)
         for self.later_call in ("check", "claim"):
             self.assertRaisesRegex(AssertionError, "paid twice", self.assert_paid_once)
