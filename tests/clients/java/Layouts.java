@@ -6,12 +6,12 @@ import java.util.Locale;
 public class Layouts {
     public static void main(String[] arguments) {
         for (Class<?> type : FencelockLibrary.class.getDeclaredClasses()) {
-            if (!Struct.class.isAssignableFrom(type))
+            if (type.isInterface())
                 continue;
             String name = "fl" + type.getSimpleName().replace("Native", "").replace("TlsOptions", "ClientTls")
                 .replaceAll("[A-Z]", "_$0").toLowerCase(Locale.ROOT);
             StructLayout layout = StructLayout.of(type);
-            if (layout.slots.size() != type.getFields().length)
+            if (layout.slots.size() != type.getDeclaredFields().length)
                 throw new AssertionError(name + " has a field that its @FieldOrder lacks");
             System.out.println(name + " " + layout.size);
             for (StructLayout.Slot slot : layout.slots)

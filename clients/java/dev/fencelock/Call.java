@@ -5,7 +5,6 @@ import static dev.fencelock.FencelockLibrary.NUMBERS;
 import static dev.fencelock.FencelockLibrary.addressOf;
 import static dev.fencelock.FencelockLibrary.onDaemonThread;
 
-import com.sun.jna.Native;
 import com.sun.jna.Pointer;
 import dev.fencelock.FencelockLibrary.ErrorInfo;
 import dev.fencelock.FencelockLibrary.OnDone;
@@ -72,12 +71,11 @@ final class Call extends CompletableFuture<Pointer> {
      */
     private static FencelockException refusal(int code, Pointer info) {
         ErrorInfo error = FencelockLibrary.copy(ErrorInfo.class, info);
-        if (error.code == 0) {
-            error.code = code;
-            error.message = Native.toByteArray(code == CLOSED ? "the client is closed" : C.fl_strerror(code), "UTF-8");
-            error.reason = Native.toByteArray(code == CLOSED ? "CLOSED" : "", "UTF-8");
-        }
-        return FencelockException.of(error);
+        if (error.code() != 0)
+            return FencelockException.of(error);
+        if (code == CLOSED)
+            return new FencelockException(code, "CLOSED", "the client is closed");
+        return FencelockException.of(new ErrorInfo(code, 0, "", "", C.fl_strerror(code), error.holder(), null));
     }
 
     /**

@@ -22,7 +22,7 @@ final class CallMemory implements AutoCloseable {
     }
 
     /** Copies the text to native memory as a C string. Returns null if the text is null. */
-    Pointer put(String text) {
+    Pointer putText(String text) {
         if (text == null)
             return null;
         byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
@@ -31,12 +31,12 @@ final class CallMemory implements AutoCloseable {
         return copy;
     }
 
-    Pointer put(Struct struct) {
+    Pointer put(Object struct) {
         return putAll(List.of(struct));
     }
 
     /** Copies one or more structures of the same type to native memory, as a C array. */
-    Pointer putAll(List<? extends Struct> structs) {
+    Pointer putAll(List<?> structs) {
         StructLayout layout = StructLayout.of(structs.get(0).getClass());
         Pointer array = allocate((long) structs.size() * layout.size);
         for (int i = 0; i < structs.size(); i++)

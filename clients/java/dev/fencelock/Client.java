@@ -13,8 +13,6 @@ import com.sun.jna.ptr.PointerByReference;
 import dev.fencelock.FencelockLibrary.ListItem;
 import dev.fencelock.FencelockLibrary.Listing;
 import dev.fencelock.FencelockLibrary.NativeClientOptions;
-import dev.fencelock.FencelockLibrary.NativeDescription;
-import dev.fencelock.FencelockLibrary.NativeHistory;
 import dev.fencelock.FencelockLibrary.OnState;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
@@ -44,7 +42,13 @@ import java.util.stream.Stream;
  * Heartbeats run on a native thread, so a garbage collection does not lose a lock.
  */
 public final class Client implements AutoCloseable {
-    private record Page(List<NameDetails> names, String next) {}
+    private record Page(List<NameDetails> names, String next) {
+        static Page at(Pointer pointer) {
+            Listing listing = copy(Listing.class, pointer);
+            List<ListItem> items = copy(ListItem.class, listing.items(), listing.n_items());
+            return new Page(items.stream().map(NameDetails::of).toList(), listing.next_page());
+        }
+    }
 
     /** Starts an asynchronous native call. */
     interface Request {
@@ -288,7 +292,7 @@ public final class Client implements AutoCloseable {
             throw new InvalidArgument("ago", "ago must not be negative");
         if (max < 0)
             throw new InvalidArgument("max", "max must not be negative");
-        return query(NativeHistory.class, C::fl_history_free, History::of, (client, n, error) ->
+        return query(C::fl_history_free, History::at, (client, n, error) ->
             C.fl_history_async(client, text(name, "name"), TimeUnit.MILLISECONDS.convert(ago), max, Call.DONE, n, error));
     }
 
@@ -371,29 +375,27 @@ public final class Client implements AutoCloseable {
         listeners.tell(() -> onState.accept(state, error));
     }
 
-    private <S extends Struct, T> T query(Class<S> type, Consumer<Pointer> free, Function<S, T> convert, Request request) {
+    private <T> T query(Consumer<Pointer> free, Function<Pointer, T> convert, Request request) {
         Pointer found = start(new Call(), request).result();
         try {
-            return convert.apply(copy(type, found));
+            return convert.apply(found);
         } finally {
             free.accept(found);
         }
     }
 
     private Inspection inspect(String name, Tier tier) {
-        return describe(name, tier, Inspection::of);
+        return describe(name, tier, Inspection::at);
     }
 
-    private <T> T describe(String name, Tier tier, Function<NativeDescription, T> read) {
-        return query(NativeDescription.class, C::fl_description_free, read,
+    private <T> T describe(String name, Tier tier, Function<Pointer, T> read) {
+        return query(C::fl_description_free, read,
             (client, n, error) -> C.fl_describe_async(client, text(name, "name"), tier.ordinal(), 100, Call.DONE, n, error));
     }
 
     private Stream<NameDetails> inspectNames(String prefix, Tier tier) {
-        Function<String, Page> read = page -> query(Listing.class, C::fl_listing_free, listing -> new Page(
-            copy(ListItem.class, listing.items, listing.n_items).stream().map(NameDetails::of).toList(), listing.next_page),
-            (client, n, error) ->
-                C.fl_list_names_async(client, text(prefix, "prefix"), tier.ordinal(), page, 1000, Call.DONE, n, error));
+        Function<String, Page> read = page -> query(C::fl_listing_free, Page::at, (client, n, error) ->
+            C.fl_list_names_async(client, text(prefix, "prefix"), tier.ordinal(), page, 1000, Call.DONE, n, error));
         return Stream.iterate(read.apply(""), Objects::nonNull, page -> page.next.isEmpty() ? null : read.apply(page.next))
             .flatMap(page -> page.names.stream());
     }

@@ -126,14 +126,8 @@ public final class ClientOptions {
         options.background_release = (byte) (releasesInBackground ? 1 : 0);
         options.credential = credential;
         options.credential_file = credentialFile;
-        if (ca != null || certificate != null || key != null || serverName != null) {
-            var tls = new TlsOptions();
-            tls.ca = ca;
-            tls.cert = certificate;
-            tls.key = key;
-            tls.server_name = serverName;
-            options.tls = memory.put(tls);
-        }
+        if (ca != null || certificate != null || key != null || serverName != null)
+            options.tls = memory.put(new TlsOptions(ca, certificate, key, serverName, null));
         return options;
     }
 }

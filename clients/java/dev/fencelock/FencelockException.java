@@ -1,7 +1,6 @@
 package dev.fencelock;
 
 import static dev.fencelock.FencelockLibrary.copy;
-import static dev.fencelock.FencelockLibrary.text;
 
 import com.sun.jna.Pointer;
 import dev.fencelock.FencelockLibrary.ErrorInfo;
@@ -29,7 +28,7 @@ public class FencelockException extends RuntimeException {
     }
 
     FencelockException(ErrorInfo error) {
-        this(error.code, text(error.reason), text(error.message), Duration.ofMillis(error.retry_after_ms));
+        this(error.code(), error.reason(), error.message(), Duration.ofMillis(error.retry_after_ms()));
     }
 
     static FencelockException at(Pointer error) {
@@ -37,7 +36,7 @@ public class FencelockException extends RuntimeException {
     }
 
     static FencelockException of(ErrorInfo error) {
-        return switch (error.code) {
+        return switch (error.code()) {
             case -2 -> new InvalidArgument(error);
             case -15, -25 -> new LockTimeout(error);
             case -19, -20, -21 -> new LockLost(error);

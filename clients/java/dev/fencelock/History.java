@@ -2,6 +2,7 @@ package dev.fencelock;
 
 import static dev.fencelock.FencelockLibrary.copy;
 
+import com.sun.jna.Pointer;
 import dev.fencelock.FencelockLibrary.NativeHistory;
 import dev.fencelock.FencelockLibrary.PastHold;
 import java.time.Duration;
@@ -27,12 +28,13 @@ public record History(List<Hold> holds, boolean more, Duration completeFor, Dura
     public record Hold(String client, String identity, long token, Mode mode, Duration heldFor, Duration endedAgo,
                        String cause, String by, String reason, String value) {}
 
-    static History of(NativeHistory history) {
+    static History at(Pointer pointer) {
+        NativeHistory history = copy(NativeHistory.class, pointer);
         return new History(
-            copy(PastHold.class, history.holds, history.n_holds).stream()
-                .map(h -> new Hold(h.client, h.identity, h.token, Mode.of(h.mode), Duration.ofMillis(h.held_for_ms),
-                    Duration.ofMillis(h.ended_ago_ms), h.cause, h.by, h.reason, h.value)).toList(),
-            history.more != 0, Duration.ofMillis(history.complete_for_ms),
-            Duration.ofMillis(history.losses_complete_for_ms));
+            copy(PastHold.class, history.holds(), history.n_holds()).stream()
+                .map(h -> new Hold(h.client(), h.identity(), h.token(), Mode.of(h.mode()), Duration.ofMillis(h.held_for_ms()),
+                    Duration.ofMillis(h.ended_ago_ms()), h.cause(), h.by(), h.reason(), h.value())).toList(),
+            history.more() != 0, Duration.ofMillis(history.complete_for_ms()),
+            Duration.ofMillis(history.losses_complete_for_ms()));
     }
 }

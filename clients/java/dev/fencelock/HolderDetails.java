@@ -1,7 +1,5 @@
 package dev.fencelock;
 
-import static dev.fencelock.FencelockLibrary.text;
-
 import dev.fencelock.FencelockLibrary.NativeHolder;
 import java.io.Serializable;
 import java.time.Duration;
@@ -32,8 +30,9 @@ public record HolderDetails(String client, long token, Duration heldFor, Duratio
     }
 
     static HolderDetails of(NativeHolder holder) {
-        return new HolderDetails(text(holder.client), holder.token != 0 ? holder.token : holder.fast_token,
-            Duration.ofMillis(holder.held_for_ms), Duration.ofMillis(holder.lease_left_ms), Mode.of(holder.mode),
-            Objects.toString(holder.value, ""), holder.slot, Kind.values()[holder.kind], Objects.toString(holder.waits_for, ""));
+        return new HolderDetails(holder.client(), holder.token() != 0 ? holder.token() : holder.fast_token(),
+            Duration.ofMillis(holder.held_for_ms()), Duration.ofMillis(holder.lease_left_ms()), Mode.of(holder.mode()),
+            Objects.toString(holder.value(), ""), holder.slot(), Kind.values()[holder.kind()],
+            Objects.toString(holder.waits_for(), ""));
     }
 }

@@ -2,9 +2,9 @@ package dev.fencelock;
 
 import static dev.fencelock.FencelockLibrary.C;
 import static dev.fencelock.FencelockLibrary.copy;
-import static dev.fencelock.FencelockLibrary.copyEach;
-import static dev.fencelock.FencelockLibrary.text;
+import static dev.fencelock.FencelockLibrary.itemsOf;
 
+import com.sun.jna.Pointer;
 import dev.fencelock.Description.Waiter;
 import dev.fencelock.FencelockLibrary.NativeDescription;
 import dev.fencelock.FencelockLibrary.NativeHolder;
@@ -33,34 +33,40 @@ public record Inspection(List<HolderDetails> holders, List<Waiter> waiters, int 
             lockDelayLeft);
     }
 
-    static Inspection of(NativeDescription d) {
+    static Inspection at(Pointer description) {
+        NativeDescription d = copy(NativeDescription.class, description);
         return new Inspection(
-            holdersOf(d).map(HolderDetails::of).toList(),
-            copy(NativeWaiter.class, d.waiters, d.n_waiters).stream()
-                .map(w -> new Waiter(text(w.client), Duration.ofMillis(w.waiting_for_ms), Mode.of(w.mode))).toList(),
-            d.waiter_count, d.limit, Duration.ofMillis(d.lock_delay_left_ms),
-            blockersOf(d).map(HolderDetails::of).toList());
+            holdersOf(d).map(Inspection::holderAt).toList(),
+            copy(NativeWaiter.class, d.waiters(), d.n_waiters()).stream()
+                .map(w -> new Waiter(w.client(), Duration.ofMillis(w.waiting_for_ms()), Mode.of(w.mode()))).toList(),
+            d.waiter_count(), d.limit(), Duration.ofMillis(d.lock_delay_left_ms()),
+            blockersOf(description).map(Inspection::holderAt).toList());
     }
 
-    static Map<HolderDetails, List<Integer>> slotsOf(NativeDescription d) {
+    static Map<HolderDetails, List<Integer>> slotsOf(Pointer description) {
         var found = new LinkedHashMap<HolderDetails, List<Integer>>();
-        Stream.concat(holdersOf(d), blockersOf(d)).forEach(each -> found.put(HolderDetails.of(each), slotsOf(d, each)));
+        Stream.concat(holdersOf(copy(NativeDescription.class, description)), blockersOf(description))
+            .forEach(each -> found.put(holderAt(each), slotsOf(description, each)));
         return Collections.unmodifiableMap(found);
     }
 
-    private static List<Integer> slotsOf(NativeDescription d, NativeHolder holder) {
+    private static List<Integer> slotsOf(Pointer description, Pointer holder) {
         var slots = new ArrayList<Integer>();
         int[] first = {0}, last = {0};
-        for (long i = 0; C.fl_description_slots(d.origin, holder.origin, i, first, last) != 0; i++)
+        for (long i = 0; C.fl_description_slots(description, holder, i, first, last) != 0; i++)
             IntStream.rangeClosed(first[0], last[0]).forEach(slots::add);
         return List.copyOf(slots);
     }
 
-    private static Stream<NativeHolder> holdersOf(NativeDescription d) {
-        return copy(NativeHolder.class, d.holders, d.n_holders).stream();
+    private static HolderDetails holderAt(Pointer holder) {
+        return HolderDetails.of(copy(NativeHolder.class, holder));
     }
 
-    private static Stream<NativeHolder> blockersOf(NativeDescription d) {
-        return copyEach(NativeHolder.class, i -> C.fl_description_blocker(d.origin, i)).stream();
+    private static Stream<Pointer> holdersOf(NativeDescription d) {
+        return itemsOf(NativeHolder.class, d.holders(), d.n_holders());
+    }
+
+    private static Stream<Pointer> blockersOf(Pointer description) {
+        return itemsOf(i -> C.fl_description_blocker(description, i));
     }
 }

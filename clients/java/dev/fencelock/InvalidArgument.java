@@ -1,7 +1,5 @@
 package dev.fencelock;
 
-import static dev.fencelock.FencelockLibrary.text;
-
 import dev.fencelock.FencelockLibrary.ErrorInfo;
 
 /** An argument is invalid. */
@@ -10,7 +8,7 @@ public final class InvalidArgument extends FencelockException {
 
     InvalidArgument(ErrorInfo error) {
         super(error);
-        field = text(error.field);
+        field = error.field();
     }
 
     public InvalidArgument(String field, String message) {

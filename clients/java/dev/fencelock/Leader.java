@@ -17,6 +17,6 @@ public record Leader(String client, long token, String value) {
         if (pointer == null)
             return new Leader("", 0, "");
         NativeLeader leader = copy(NativeLeader.class, pointer);
-        return new Leader(leader.client, leader.token, leader.value);
+        return new Leader(leader.client(), leader.token(), leader.value());
     }
 }

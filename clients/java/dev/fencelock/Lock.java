@@ -3,7 +3,8 @@ package dev.fencelock;
 import static dev.fencelock.Arguments.milliseconds;
 import static dev.fencelock.Arguments.required;
 import static dev.fencelock.FencelockLibrary.C;
-import static dev.fencelock.FencelockLibrary.copyEach;
+import static dev.fencelock.FencelockLibrary.copy;
+import static dev.fencelock.FencelockLibrary.itemsOf;
 
 import com.sun.jna.Pointer;
 import dev.fencelock.FencelockLibrary.SetMember;
@@ -58,11 +59,11 @@ public final class Lock implements AutoCloseable {
         this.request = request;
         token = C.fl_lock_token(lock);
         fastToken = C.fl_lock_fast_token(lock);
-        List<SetMember> granted = copyEach(SetMember.class, i -> C.fl_lock_member(lock, i));
+        List<SetMember> granted = itemsOf(i -> C.fl_lock_member(lock, i)).map(member -> copy(SetMember.class, member)).toList();
         members = granted.stream().map(Member::of).toList();
         for (SetMember member : granted)
-            if (member.slot != NO_SLOT)
-                slots.put(member.name, Arrays.stream(member.slots.getIntArray(0, member.take)).boxed().toList());
+            if (member.slot() != NO_SLOT)
+                slots.put(member.name(), Arrays.stream(member.slots().getIntArray(0, member.take())).boxed().toList());
         leaseId = C.fl_lock_lease_id(lock);
         handle = new Handle(lock, C::fl_lock_free);
         if (!leaseId.isEmpty())

@@ -20,7 +20,7 @@ public final class LockTimeout extends FencelockException {
 
     LockTimeout(ErrorInfo error) {
         super(error);
-        details = HolderDetails.of(error.holder);
+        details = HolderDetails.of(error.holder());
         holder = details.summary();
     }
 

@@ -30,14 +30,10 @@ public record Member(String name, Mode mode, int permits, int slot) {
     }
 
     static Member of(SetMember member) {
-        return new Member(member.name, Mode.of(member.mode), member.limit, member.slot);
+        return new Member(member.name(), Mode.of(member.mode()), member.limit(), member.slot());
     }
 
     SetMember toNative() {
-        var member = new SetMember();
-        member.name = name;
-        member.mode = mode.ordinal() + 1;
-        member.limit = permits;
-        return member;
+        return new SetMember(name, mode.ordinal() + 1, permits, 0, 0, null);
     }
 }

@@ -15,8 +15,8 @@ public record NameDetails(String name, Mode mode, int holders, int waiters, Stri
     }
 
     static NameDetails of(ListItem item) {
-        return new NameDetails(item.name, Mode.of(item.mode), item.holders, item.waiters, item.client,
-            item.token != 0 ? item.token : item.fast_token, Duration.ofMillis(item.held_for_ms),
-            Objects.toString(item.value, ""), HolderDetails.Kind.values()[item.kind]);
+        return new NameDetails(item.name(), Mode.of(item.mode()), item.holders(), item.waiters(), item.client(),
+            item.token() != 0 ? item.token() : item.fast_token(), Duration.ofMillis(item.held_for_ms()),
+            Objects.toString(item.value(), ""), HolderDetails.Kind.values()[item.kind()]);
     }
 }

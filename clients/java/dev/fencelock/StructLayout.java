@@ -1,24 +1,40 @@
 package dev.fencelock;
 
 import static dev.fencelock.FencelockLibrary.addressOf;
+import static dev.fencelock.FencelockLibrary.text;
 
 import com.sun.jna.Callback;
 import com.sun.jna.Pointer;
 import com.sun.jna.Structure.FieldOrder;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Field;
+import java.lang.reflect.RecordComponent;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
 
 /**
- * The offsets and sizes that the fields of a {@link Struct} have in C, on a 64-bit platform. The test layouts_java
- * compares them with the C headers.
+ * The offsets and sizes that the fields of a structure have in C, on a 64-bit platform. The test layouts_java compares
+ * them with the C headers. A structure is a record. Long lists of options, which are only written, are classes with a
+ * {@link FieldOrder} instead, so that their fields are set by name.
+ *
+ * <p>This class replaces JNA's Structure, which computes its layout again for each instance and registers its memory
+ * with a Cleaner. That would take most of the CPU time of an acquire and release.
  */
 final class StructLayout {
+    /** The length of an array inside a structure. It is either a char array, which is read as a String, or reserved. */
+    @Retention(RetentionPolicy.RUNTIME)
+    @interface Length {
+        int value();
+    }
+
     private enum Kind {
         BYTE, INT, LONG, POINTER, CALLBACK, STRING, CHARS, STRUCT, RESERVED
     }
@@ -33,17 +49,18 @@ final class StructLayout {
     final List<Slot> slots = new ArrayList<>();
     final int size;
     private final int alignment;
-    private final Constructor<? extends Struct> constructor;
+    private final Constructor<?> constructor;
 
-    private StructLayout(Class<? extends Struct> type) throws ReflectiveOperationException {
-        constructor = type.getDeclaredConstructor();
+    private StructLayout(Class<?> type) throws NoSuchFieldException {
+        constructor = type.getDeclaredConstructors()[0];
         constructor.setAccessible(true); // This saves the access check at each use.
-        Struct empty = constructor.newInstance();
+        List<String> names = type.isRecord() ? Stream.of(type.getRecordComponents()).map(RecordComponent::getName).toList()
+            : List.of(type.getAnnotation(FieldOrder.class).value());
         int end = 0, widest = 1;
-        for (String name : type.getAnnotation(FieldOrder.class).value()) {
-            Field field = type.getField(name);
+        for (String name : names) {
+            Field field = type.getDeclaredField(name);
             field.setAccessible(true);
-            Shape shape = shapeOf(field, field.get(empty));
+            Shape shape = shapeOf(field);
             int offset = roundUp(end, shape.alignment);
             slots.add(new Slot(field, shape.kind, offset, shape.size));
             end = offset + shape.size;
@@ -57,29 +74,25 @@ final class StructLayout {
         try {
             // computeIfAbsent() cannot be used, because a nested structure makes this method recursive.
             if (!layouts.containsKey(type))
-                layouts.putIfAbsent(type, new StructLayout(type.asSubclass(Struct.class)));
+                layouts.putIfAbsent(type, new StructLayout(type));
             return layouts.get(type);
-        } catch (ReflectiveOperationException e) {
+        } catch (NoSuchFieldException e) {
             throw new AssertionError(e);
         }
     }
 
-    /** Copies the structure and its strings from C. */
-    Struct read(Pointer origin) {
+    /** Copies the structure and its strings from C to a new record. */
+    Object read(Pointer origin) {
         ByteBuffer bytes = ByteBuffer.wrap(origin.getByteArray(0, size)).order(ByteOrder.nativeOrder());
         try {
-            Struct struct = constructor.newInstance();
-            struct.origin = origin;
-            for (Slot slot : slots)
-                readField(struct, slot, bytes);
-            return struct;
+            return constructor.newInstance(slots.stream().map(slot -> readField(origin, slot, bytes)).toArray());
         } catch (ReflectiveOperationException e) {
             throw new AssertionError(e);
         }
     }
 
     /** Copies the structure to {@code target}, and its strings to {@code memory}. */
-    void write(Struct struct, Pointer target, CallMemory memory) {
+    void write(Object struct, Pointer target, CallMemory memory) {
         ByteBuffer bytes = ByteBuffer.allocate(size).order(ByteOrder.nativeOrder());
         try {
             for (Slot slot : slots)
@@ -90,8 +103,9 @@ final class StructLayout {
         target.write(0, bytes.array(), 0, size);
     }
 
-    private static Shape shapeOf(Field field, Object initialValue) {
+    private static Shape shapeOf(Field field) {
         Class<?> type = field.getType();
+        Length length = field.getAnnotation(Length.class);
         if (type == byte.class)
             return new Shape(Kind.BYTE, 1, 1);
         if (type == int.class)
@@ -101,17 +115,15 @@ final class StructLayout {
         if (type == Pointer.class)
             return new Shape(Kind.POINTER, POINTER_SIZE, POINTER_SIZE);
         if (type == String.class)
-            return new Shape(Kind.STRING, POINTER_SIZE, POINTER_SIZE);
+            return length != null ? new Shape(Kind.CHARS, length.value(), 1) : new Shape(Kind.STRING, POINTER_SIZE, POINTER_SIZE);
         if (Callback.class.isAssignableFrom(type))
             return new Shape(Kind.CALLBACK, POINTER_SIZE, POINTER_SIZE);
-        if (Struct.class.isAssignableFrom(type))
+        if (type.isRecord())
             return new Shape(Kind.STRUCT, of(type).size, of(type).alignment);
-        if (initialValue instanceof byte[] chars)
-            return new Shape(Kind.CHARS, chars.length, 1);
-        if (field.getName().equals("reserved") && initialValue instanceof int[] ints)
-            return new Shape(Kind.RESERVED, ints.length * Integer.BYTES, Integer.BYTES);
-        if (field.getName().equals("reserved") && initialValue instanceof long[] longs)
-            return new Shape(Kind.RESERVED, longs.length * Long.BYTES, Long.BYTES);
+        if (field.getName().equals("reserved") && type == int[].class)
+            return new Shape(Kind.RESERVED, length.value() * Integer.BYTES, Integer.BYTES);
+        if (field.getName().equals("reserved") && type == long[].class)
+            return new Shape(Kind.RESERVED, length.value() * Long.BYTES, Long.BYTES);
         throw new AssertionError("unsupported type: " + field);
     }
 
@@ -119,22 +131,21 @@ final class StructLayout {
         return (offset + alignment - 1) / alignment * alignment;
     }
 
-    private static void readField(Struct struct, Slot slot, ByteBuffer bytes) throws IllegalAccessException {
-        Field field = slot.field;
-        switch (slot.kind) {
-            case BYTE -> field.setByte(struct, bytes.get(slot.offset));
-            case INT -> field.setInt(struct, bytes.getInt(slot.offset));
-            case LONG -> field.setLong(struct, bytes.getLong(slot.offset));
-            case POINTER -> field.set(struct, pointerTo(bytes.getLong(slot.offset)));
-            case STRING -> field.set(struct, stringAt(bytes.getLong(slot.offset)));
-            case CHARS -> bytes.get(slot.offset, (byte[]) field.get(struct));
-            case STRUCT -> field.set(struct, of(field.getType()).read(struct.origin.share(slot.offset)));
-            case RESERVED -> { }
-            default -> throw new AssertionError("cannot read " + field);
-        }
+    private static Object readField(Pointer origin, Slot slot, ByteBuffer bytes) {
+        return switch (slot.kind) {
+            case BYTE -> bytes.get(slot.offset);
+            case INT -> bytes.getInt(slot.offset);
+            case LONG -> bytes.getLong(slot.offset);
+            case POINTER -> pointerTo(bytes.getLong(slot.offset));
+            case STRING -> stringAt(bytes.getLong(slot.offset));
+            case CHARS -> text(Arrays.copyOfRange(bytes.array(), slot.offset, slot.offset + slot.size));
+            case STRUCT -> of(slot.field.getType()).read(origin.share(slot.offset));
+            case RESERVED -> null;
+            default -> throw new AssertionError("cannot read " + slot.field);
+        };
     }
 
-    private static void writeField(Struct struct, Slot slot, ByteBuffer bytes, CallMemory memory) throws IllegalAccessException {
+    private static void writeField(Object struct, Slot slot, ByteBuffer bytes, CallMemory memory) throws IllegalAccessException {
         Field field = slot.field;
         switch (slot.kind) {
             case BYTE -> bytes.put(slot.offset, field.getByte(struct));
@@ -142,7 +153,7 @@ final class StructLayout {
             case LONG -> bytes.putLong(slot.offset, field.getLong(struct));
             case POINTER -> bytes.putLong(slot.offset, Pointer.nativeValue((Pointer) field.get(struct)));
             case CALLBACK -> bytes.putLong(slot.offset, Pointer.nativeValue(addressOf((Callback) field.get(struct))));
-            case STRING -> bytes.putLong(slot.offset, Pointer.nativeValue(memory.put((String) field.get(struct))));
+            case STRING -> bytes.putLong(slot.offset, Pointer.nativeValue(memory.putText((String) field.get(struct))));
             case RESERVED -> { }
             default -> throw new AssertionError("cannot write " + field);
         }

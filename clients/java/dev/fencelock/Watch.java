@@ -3,10 +3,8 @@ package dev.fencelock;
 import static dev.fencelock.Arguments.required;
 import static dev.fencelock.FencelockLibrary.C;
 import static dev.fencelock.FencelockLibrary.addressOf;
-import static dev.fencelock.FencelockLibrary.copy;
 import static dev.fencelock.FencelockLibrary.onDaemonThread;
 
-import dev.fencelock.FencelockLibrary.NativeWatchEvent;
 import dev.fencelock.FencelockLibrary.OnNotice;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -24,8 +22,7 @@ public final class Watch<T> implements AutoCloseable {
     private static final int BACKLOG_MAX = 1000;
     private static final Map<Long, Watch<WatchEvent>> watches = new ConcurrentHashMap<>();
     private static final Map<Long, Watch<Leader>> observers = new ConcurrentHashMap<>();
-    private static final OnNotice onEvent = onDaemonThread((number, event) ->
-        watches.get(number).add(WatchEvent.of(copy(NativeWatchEvent.class, event))));
+    private static final OnNotice onEvent = onDaemonThread((number, event) -> watches.get(number).add(WatchEvent.at(event)));
     private static final OnNotice onLeader = onDaemonThread((number, leader) -> observers.get(number).add(Leader.at(leader)));
 
     private final Client client;

@@ -1,7 +1,9 @@
 package dev.fencelock;
 
 import static dev.fencelock.FencelockLibrary.C;
+import static dev.fencelock.FencelockLibrary.copy;
 
+import com.sun.jna.Pointer;
 import dev.fencelock.FencelockLibrary.NativeWatchEvent;
 import java.util.Objects;
 
@@ -21,8 +23,9 @@ public record WatchEvent(Kind kind, String name, String client, long token, Mode
         PRESENT, GRANTED, ENDED, CAUGHT_UP, RESTARTED
     }
 
-    static WatchEvent of(NativeWatchEvent e) {
-        return new WatchEvent(Kind.values()[e.kind - 1], Objects.toString(e.name, ""), Objects.toString(e.client, ""),
-            e.token, Mode.of(e.mode), Objects.toString(e.cause, ""), e.index, C.fl_watch_event_value(e.origin));
+    static WatchEvent at(Pointer pointer) {
+        NativeWatchEvent e = copy(NativeWatchEvent.class, pointer);
+        return new WatchEvent(Kind.values()[e.kind() - 1], Objects.toString(e.name(), ""), Objects.toString(e.client(), ""),
+            e.token(), Mode.of(e.mode()), Objects.toString(e.cause(), ""), e.index(), C.fl_watch_event_value(pointer));
     }
 }
