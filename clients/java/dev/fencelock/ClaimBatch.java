@@ -60,7 +60,7 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
         String sql = script.formatted("SELECT ARRAY[" + String.join(" IS NULL, ", calls) + " IS NULL]");
         try {
             if (prepares)
-                ((PreparingExecutor) executor).execute(sql, binds ? values.toArray() : new Object[0]);
+                ((PreparingExecutor) executor).executePrepared(sql, binds ? values.toArray() : new Object[0]);
             else
                 executor.execute(sql);
         } catch (SQLException | RuntimeException error) {
@@ -82,7 +82,7 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
         }
         Long wait = limit != null ? Long.valueOf(Dialect.milliseconds(limit)) : null;
         try {
-            executor.execute("CALL fencelock_claim_all(?, ?, '" + step + "')", list.toString(), wait);
+            executor.executePrepared("CALL fencelock_claim_all(?, ?, '" + step + "')", list.toString(), wait);
             return true;
         } catch (SQLException error) {
             if (Dialect.MYSQL.reports(error, MYSQL_CANNOT_CALL))

@@ -164,22 +164,20 @@ enum Dialect {
      * application has set a shorter limit, that limit stays. SQLite and H2 use their own timeouts instead.
      */
     void send(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
-        if (this == POSTGRESQL)
-            new ClaimBatch(claims, limit).sendToPostgresql(executor, past, "%s");
-        else if (this != MYSQL || !sendTogetherToMysql(executor, claims, past, limit))
-            sendEach(executor, claims, past, limit);
-    }
-
-    private boolean sendTogetherToMysql(Fence.Executor executor, List<Claim> claims, Past past, Duration limit)
-        throws SQLException {
-        // An older kit answers this call with an error. The application's own executor must not see that, because JPA
+        // An older kit answers the batch with an error. The application's own executor must not see that, because JPA
         // would mark its transaction for rollback.
-        return executor instanceof PreparingExecutor preparing
+        boolean isSent = this == MYSQL && executor instanceof PreparingExecutor preparing
             && new ClaimBatch(claims, limit).sendToMysql(preparing, past, "join");
+        if (!isSent)
+            sendToAnyKit(executor, claims, past, limit);
     }
 
-    /** Like {@link #send}, with a statement for each claim. It is not for PostgreSQL. */
-    void sendEach(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
+    /** Like {@link #send}, without MySQL's procedure for batches. Only PostgreSQL then gets all claims in one statement. */
+    void sendToAnyKit(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
+        if (this == POSTGRESQL) {
+            new ClaimBatch(claims, limit).sendToPostgresql(executor, past, "%s");
+            return;
+        }
         // Send exclusive claims first: once a transaction has read, SQLite no longer lets it wait for the write lock.
         if (this == SQLITE)
             claims = claims.stream().sorted(Comparator.comparing(Claim::isShared)).toList();
@@ -244,8 +242,8 @@ enum Dialect {
             if (this == H2)
                 H2Fence.claim(executor, claim);
             else if (executor instanceof PreparingExecutor preparing)
-                preparing.execute(sql.formatted("?", "?"), this == MYSQL ? claim.resource.getBytes(UTF_8) : claim.resource,
-                    claim.token);
+                preparing.executePrepared(sql.formatted("?", "?"),
+                    this == MYSQL ? claim.resource.getBytes(UTF_8) : claim.resource, claim.token);
             else
                 executor.execute(sql.formatted(literal(claim.resource), claim.token));
         } catch (SQLException | RuntimeException error) {

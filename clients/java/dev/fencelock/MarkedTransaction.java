@@ -63,7 +63,7 @@ final class MarkedTransaction {
             new ClaimBatch(claims, limit).sendToPostgresql(executor, Past.NOTHING, "%s; " + MARK);
         } else if (store != Dialect.MYSQL || !beginByKit(claims, limit)) {
             requireIdle();
-            send(claims, limit);
+            store.sendToAnyKit(executor, claims, Past.NOTHING, limit);
             executor.execute(MARK);
         }
     }
@@ -89,7 +89,7 @@ final class MarkedTransaction {
             throw error;
         }
         if (!splitsTexts && !isMarkedByKit && !shared.isEmpty())
-            send(shared, limit);
+            store.sendToAnyKit(executor, shared, Past.NOTHING, limit);
     }
 
     private void requireIdle() throws SQLException {
@@ -109,13 +109,6 @@ final class MarkedTransaction {
             isOwn = true;
             throw error;
         }
-    }
-
-    private void send(List<Claim> claims, Duration limit) throws SQLException {
-        if (store == Dialect.POSTGRESQL)
-            store.send(executor, claims, Past.NOTHING, limit);
-        else
-            store.sendEach(executor, claims, Past.NOTHING, limit);
     }
 
     private void finishInPostgresql(List<Claim> shared, Duration limit) throws SQLException {

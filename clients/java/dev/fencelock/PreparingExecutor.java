@@ -13,11 +13,7 @@ record PreparingExecutor(Connection connection) implements Fence.Executor {
         Dialect.execute(connection, sql);
     }
 
-    void executePrepared(String sql) throws SQLException {
-        execute(sql, new Object[0]);
-    }
-
-    void execute(String sql, Object... values) throws SQLException {
+    void executePrepared(String sql, Object... values) throws SQLException {
         try (var statement = connection.prepareStatement(sql)) {
             for (int i = 0; i < values.length; i++)
                 statement.setObject(i + 1, values[i]);
