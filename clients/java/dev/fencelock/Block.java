@@ -19,18 +19,18 @@ final class Block implements AutoCloseable {
 
     /** Returns the block's result, or throws if it is a future or stream whose work would run after the release. */
     <T> T accept(T result) {
-        CompletableFuture<Void> end = BlockResults.endOf(result);
-        if (!end.isDone()) {
+        CompletableFuture<Boolean> success = BlockResults.successOf(result);
+        if (!success.isDone()) {
             isOutlasted = true;
             request.workAsynchronously();
-            end.whenComplete((none, error) -> lock.closeAsync());
+            success.thenRun(lock::closeAsync);
             throw new InvalidArgument("work", lock.name() + ": your code returned an unfinished future, so the lock stays "
                 + "held until the future completes: wait for it inside the block");
         }
         if (BlockResults.isDeferred(result))
             throw new InvalidArgument("work", lock.name() + ": your code returned a " + result.getClass().getName()
                 + ", which would run without the lock: collect or await it inside the block");
-        if (end.isCompletedExceptionally())
+        if (!success.join())
             lock.record.isInDoubt = true;
         lock.record.hasReturned = true;
         lock.record.note(Commit.UNKNOWN); // The work ran to its end, so it may have written without a fence.

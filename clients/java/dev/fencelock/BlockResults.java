@@ -26,20 +26,20 @@ final class BlockResults {
     }
 
     /**
-     * Returns a future that completes or fails when {@code result} does, if that is a Future or a CompletionStage. For
-     * any other result, the returned future is already complete.
+     * Returns a future that tells whether {@code result} has succeeded, once that Future or CompletionStage has ended.
+     * For any other result, the returned future is already true.
      */
-    static CompletableFuture<Void> endOf(Object result) {
-        var end = new CompletableFuture<Void>();
+    static CompletableFuture<Boolean> successOf(Object result) {
+        var success = new CompletableFuture<Boolean>();
         if (result instanceof CompletionStage<?> stage)
-            stage.whenComplete((value, error) -> complete(end, error));
+            stage.whenComplete((value, error) -> success.complete(error == null));
         else if (!(result instanceof Future<?> future))
-            end.complete(null);
+            success.complete(true);
         else if (future.isDone())
-            complete(end, failureOf(future));
+            success.complete(succeeds(future));
         else
-            Listeners.daemonThreads("fencelock-block").newThread(() -> complete(end, failureOf(future))).start();
-        return end;
+            Listeners.daemonThreads("fencelock-block").newThread(() -> success.complete(succeeds(future))).start();
+        return success;
     }
 
     private static boolean isDeferredType(Class<?> type) {
@@ -47,22 +47,15 @@ final class BlockResults {
             || Arrays.stream(type.getInterfaces()).anyMatch(BlockResults::isDeferredType));
     }
 
-    private static void complete(CompletableFuture<Void> end, Throwable error) {
-        if (error == null)
-            end.complete(null);
-        else
-            end.completeExceptionally(error);
-    }
-
-    private static Exception failureOf(Future<?> future) {
+    private static boolean succeeds(Future<?> future) {
         try {
             future.get();
-            return null;
+            return true;
         } catch (ExecutionException | CancellationException error) {
-            return error;
+            return false;
         } catch (InterruptedException error) {
             Thread.currentThread().interrupt();
-            return error;
+            return false;
         }
     }
 }
