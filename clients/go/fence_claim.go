@@ -92,8 +92,7 @@ type fence struct {
 	// of its own. Only a probe of two statements detects that.
 	mayLeaveTransaction bool
 
-	pgConn pgConn // the connection under a transaction of pgx, or nil
-
+	isKnownOpen     bool // whether the server's last answer has reported an open transaction
 	bindsParameters bool // whether execute takes parameters
 	isMarkedByKit   bool // whether MySQL's kit has set the savepoint that marks the transaction
 }
