@@ -11,7 +11,7 @@ import (
 )
 
 // executor runs one statement in the fenced transaction.
-type executor func(ctx context.Context, statement string, arguments ...any) error
+type executor func(ctx context.Context, statement string) error
 
 // sqlHandle is a pool, a connection or a transaction of database/sql.
 type sqlHandle interface {
@@ -47,11 +47,11 @@ func (f *fence) useTransaction(ctx context.Context, given any) error {
 }
 
 func (f *fence) useSQL(ctx context.Context, tx sqlTransaction) (err error) {
-	f.execute = func(ctx context.Context, statement string, arguments ...any) error {
-		_, err := tx.ExecContext(ctx, statement, arguments...)
+	f.execute = func(ctx context.Context, statement string) error {
+		_, err := tx.ExecContext(ctx, statement)
 		return err
 	}
-	f.store, f.bindsParameters = knownDrivers[driverPackage(tx)], true
+	f.store = knownDrivers[driverPackage(tx)]
 	if f.store == nil {
 		f.store, err = storeOf(ctx, tx)
 	}
@@ -98,12 +98,12 @@ func pgxExecutor(object any) executor {
 	if !exec.IsValid() || exec.Type().NumOut() != 2 {
 		return nil
 	}
-	parameters := []reflect.Type{plain.In(0), plain.In(1), plain.In(2)}
+	parameters := []reflect.Type{plain.In(0), plain.In(1), reflect.TypeOf([]any(nil))}
 	if exec.Type() != reflect.FuncOf(parameters, []reflect.Type{exec.Type().Out(0), plain.Out(0)}, true) {
 		return nil
 	}
-	return func(ctx context.Context, statement string, arguments ...any) error {
-		results := exec.CallSlice([]reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(statement), reflect.ValueOf(arguments)})
+	return func(ctx context.Context, statement string) error {
+		results := exec.Call([]reflect.Value{reflect.ValueOf(ctx), reflect.ValueOf(statement)})
 		err, _ := results[1].Interface().(error)
 		return err
 	}

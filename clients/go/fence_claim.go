@@ -54,8 +54,7 @@ func Claim(ctx context.Context, execute func(ctx context.Context, statement stri
 	case stores[store] == nil:
 		return unknownStore(store)
 	}
-	f.store, f.mayLeaveTransaction = stores[store], true
-	f.execute = func(ctx context.Context, statement string, _ ...any) error { return execute(ctx, statement) }
+	f.execute, f.store, f.mayLeaveTransaction = execute, stores[store], true
 	return f.claimJoined(ctx)
 }
 
@@ -92,9 +91,8 @@ type fence struct {
 	// of its own. Only a probe of two statements detects that.
 	mayLeaveTransaction bool
 
-	isKnownOpen     bool // whether the server's last answer has reported an open transaction
-	bindsParameters bool // whether execute takes parameters
-	isMarkedByKit   bool // whether MySQL's kit has set the savepoint that marks the transaction
+	isKnownOpen   bool // whether the server's last answer has reported an open transaction
+	isMarkedByKit bool // whether MySQL's kit has set the savepoint that marks the transaction
 }
 
 func newFence(lock Grant, options []FenceOption) (*fence, error) {

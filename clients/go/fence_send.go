@@ -211,8 +211,7 @@ func (f *fence) sendEach(ctx context.Context, claims []fenceClaim) (err error) {
 	}
 	for i := 0; i < len(claims) && err == nil; i++ {
 		if f.store == sqliteStore {
-			statement, arguments := sqliteClaim(claims[i], f.bindsParameters)
-			err = f.send(ctx, claims[i:i+1], statement, arguments...)
+			err = f.send(ctx, claims[i:i+1], sqliteClaim(claims[i]))
 		} else {
 			err = f.send(ctx, claims[i:i+1], mysqlClaim(claims[i], f.isJoined))
 		}
@@ -221,9 +220,9 @@ func (f *fence) sendEach(ctx context.Context, claims []fenceClaim) (err error) {
 }
 
 // send runs a statement that makes the claims. It logs a long wait, and translates the database's error.
-func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string, arguments ...any) error {
+func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string) error {
 	if len(claims) == 0 {
-		return f.execute(ctx, statement, arguments...)
+		return f.execute(ctx, statement)
 	}
 	isLimited := f.limit() != Forever
 	if !isLimited {
@@ -232,7 +231,7 @@ func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string,
 				describeClaims(claims), f.patience, blocker, f.store.remedy)
 		}).Stop()
 	}
-	err := f.execute(ctx, statement, arguments...)
+	err := f.execute(ctx, statement)
 	switch {
 	case hasSQLCode(err, f.store.stale):
 		return f.staleError(ctx, failedClaim(f.store, claims, err), err)

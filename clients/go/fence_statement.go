@@ -3,8 +3,8 @@ package fencelock
 // This file builds the statements that make claims, and finds the claim at which a statement has failed.
 //
 // So that every driver can run them, the statements contain no characters that drivers treat as placeholders, and
-// return no result that must be read. Those for servers have no parameters. A driver then neither prepares them, which
-// would take a round trip, nor keeps them in its cache.
+// return no result that must be read. They have no parameters. A driver then neither prepares them, which would
+// take a round trip, nor keeps them in its cache.
 
 import (
 	"errors"
@@ -95,18 +95,14 @@ func mysqlClaim(claim fenceClaim, mayHaveRead bool) string {
 	return fmt.Sprintf("CALL fencelock_%s(X'%x', %d)", claim.function(), claim.resource, claim.token)
 }
 
-func sqliteClaim(claim fenceClaim, bindsParameters bool) (statement string, arguments []any) {
-	format := "INSERT INTO fencelock_claim VALUES (%s, %v)"
+func sqliteClaim(claim fenceClaim) string {
 	if claim.isShared {
 		// This query fails with an integer overflow if a higher token is recorded. Otherwise the reader keeps this
 		// snapshot, so it needs no write lock.
-		format = "SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT %s AS name) " +
-			"WHERE resource IN (name, CAST(name AS BLOB)) AND token > %v"
+		return fmt.Sprintf("SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT %s AS name) "+
+			"WHERE resource IN (name, CAST(name AS BLOB)) AND token > %d", sqliteLiteral(claim.resource), claim.token)
 	}
-	if bindsParameters {
-		return fmt.Sprintf(format, "?", "?"), []any{claim.resource, int64(claim.token)}
-	}
-	return fmt.Sprintf(format, sqliteLiteral(claim.resource), claim.token), nil
+	return fmt.Sprintf("INSERT INTO fencelock_claim VALUES (%s, %d)", sqliteLiteral(claim.resource), claim.token)
 }
 
 // sqliteLiteral returns an SQLite expression for text. Valid UTF-8 is built from code points, because casting a blob
