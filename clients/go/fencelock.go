@@ -56,12 +56,6 @@ func NewClientWithBackgroundRelease(options Options) (*Client, error) {
 	return newClient(options, true)
 }
 
-func (o Options) forBackend(backgroundRelease bool) backend.Options {
-	return backend.Options{Endpoints: o.Endpoints, Name: o.Name, TTL: o.TTL, LockDelay: o.LockDelay, Timeout: o.Timeout,
-		CA: o.CA, Cert: o.Cert, Key: o.Key, ServerName: o.ServerName, Credential: o.Credential, CredentialFile: o.CredentialFile,
-		BackgroundRelease: backgroundRelease}
-}
-
 func newClient(options Options, backgroundRelease bool) (*Client, error) {
 	if options.TTL < 0 {
 		return nil, negativeArgument("TTL")
@@ -73,7 +67,7 @@ func newClient(options Options, backgroundRelease bool) (*Client, error) {
 	client := &Client{ttl: options.TTL}
 	client.noteState(backend.Idle)
 	var err error
-	if client.backend, err = newBackend(options.forBackend(backgroundRelease), client.noteState); err != nil {
+	if client.backend, err = newBackend(backend.Options(options), backgroundRelease, client.noteState); err != nil {
 		return nil, publicError(err)
 	}
 	return client, nil

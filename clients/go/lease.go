@@ -63,7 +63,7 @@ func (l *Lock) Extend(ctx context.Context, length time.Duration) error {
 		err = backend.CheckLease(length)
 	}
 	if err == nil {
-		err = l.held().(backend.Lease).Extend(ctx, length)
+		err = l.held().Extend(ctx, length)
 	}
 	if l.noticeEnd() {
 		return l.record.refuse(l.cause)

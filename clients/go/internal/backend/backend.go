@@ -26,14 +26,12 @@ const (
 	PageSize = 1000
 )
 
-// Options has the fields of fencelock.Options, plus BackgroundRelease, which depends on the constructor that the
-// application called.
+// Options has the fields of fencelock.Options, in the same order.
 type Options struct {
 	Endpoints, Name            string
 	TTL, LockDelay, Timeout    time.Duration
 	CA, Cert, Key, ServerName  string
 	Credential, CredentialFile string
-	BackgroundRelease          bool
 }
 
 // State is the state of a client's connection. It mirrors fencelock.State.
@@ -83,18 +81,14 @@ type Hold interface {
 	// LostCause returns why the lock was lost, or the zero Cause. It can report a loss before OnLost is called.
 	LostCause() fault.Cause
 	Progress()
+	// Extend is only for a lease. OnLost may not be called when a lease ends, so check Remaining and LostCause.
+	Extend(context.Context, time.Duration) error
 	// DelayClose makes a closing client wait until this lock is released.
 	DelayClose()
 	// StartRelease begins to release the lock, even if the context has ended. It blocks for at most 10 ms, and not
 	// beyond the context's deadline. Call the returned function exactly once: it waits for the answer, for at most the
 	// client's timeout. Closing the client completes a release that has begun.
 	StartRelease(context.Context) (wait func() error)
-}
-
-// Lease is a Hold that has a lease ID. OnLost may not be called when a lease ends, so check Remaining and LostCause.
-type Lease interface {
-	Hold
-	Extend(context.Context, time.Duration) error
 }
 
 // NewLeaseID returns a random lease ID. It panics if the system provides no randomness, as crypto/rand itself does

@@ -99,7 +99,7 @@ func (h *hold) left() time.Duration {
 	return clock.Max(left, 0)
 }
 
-// ---- The methods of backend.Lease ----
+// ---- The methods of backend.Hold ----
 
 func (h *hold) Grant() wire.AcquireResponse { return h.grant }
 
@@ -146,7 +146,7 @@ func (h *hold) StartRelease(context.Context) (wait func() error) {
 	case h.state == state.Ended:
 		return func() error { return result }
 	}
-	if s, ok := h.backEnd.(*inSession); ok && isValid && h.BackgroundRelease && h.grant.Token != 0 {
+	if s, ok := h.backEnd.(*inSession); ok && isValid && h.backgroundRelease && h.grant.Token != 0 {
 		return s.releaseInBackground()
 	}
 	return h.backEnd.release()

@@ -24,8 +24,6 @@ type Settings struct {
 	Timeout    time.Duration
 	TLS        *Reloaded[*TLS]   // nil if the client does not use TLS
 	Credential *Reloaded[string] // its value is empty if the client has no credential
-
-	BackgroundRelease bool
 }
 
 // Read builds the Settings from the options and the environment. If an option is invalid, the error names it.
@@ -33,7 +31,7 @@ func Read(o backend.Options) (_ *Settings, err error) {
 	if err = checkVariables(o); err != nil {
 		return nil, err
 	}
-	s := &Settings{Timeout: 5 * time.Second, BackgroundRelease: o.BackgroundRelease}
+	s := &Settings{Timeout: 5 * time.Second}
 	if o.Timeout > 0 {
 		s.Timeout = clock.Min(o.Timeout, math.MaxUint32*time.Millisecond)
 	}
