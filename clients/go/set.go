@@ -95,13 +95,16 @@ func (l *Lock) Slot() int { return slotOf(l.countedPart().Slot) }
 func (l *Lock) Slots() []int { return slotsOf(l.countedPart()) }
 
 // SlotsOf is like [Lock.Slots], for the given name in a set.
-func (l *Lock) SlotsOf(name string) []int {
+func (l *Lock) SlotsOf(name string) []int { return slotsOf(l.part(name)) }
+
+// part returns the zero Part if the lock does not cover the name.
+func (l *Lock) part(name string) wire.Part {
 	for _, part := range l.parts {
 		if part.Name == name {
-			return slotsOf(part)
+			return part
 		}
 	}
-	return nil
+	return wire.Part{}
 }
 
 func (l *Lock) countedPart() (found wire.Part) {
