@@ -5,6 +5,10 @@ its own, as Pgpool-II requires. After an error, PostgreSQL skips the rest of a p
 Without autocommit, psycopg always waits for the answer to its BEGIN, so only the second pipeline is used.
 Asynchronous connections use no pipeline, because psycopg 3.1.7 can hang or lose a task's cancellation in one.
 
+The pipelines use libpq directly. psycopg's own pipeline() polls the socket and writes for each message, and gives
+up the GIL each time. psycopg's Transaction still forbids commit() and rolls back, but the pipelines send its BEGIN and
+COMMIT.
+
 psycopg must not prepare the fence's statements, because behind a connection pooler the next transaction may run in a
 different server session.
 """
@@ -13,14 +17,20 @@ from __future__ import annotations
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from importlib import import_module
+from operator import attrgetter
 from selectors import EVENT_READ, DefaultSelector
-from typing import Any, AsyncIterator, Callable, Iterator, List
+from typing import Any, AsyncIterator, Callable, Generator, Iterator, List
 
 from ._fence import Fence, run_blocking
 from ._fence_connections import PQTRANS_INERROR, PQTRANS_INTRANS, is_in_pipeline
 from ._fence_drivers import is_busy, require_idle
 from ._fence_sending import Execute
 from ._fence_stores import POSTGRESQL
+
+_PGRES_FATAL_ERROR, _PGRES_PIPELINE_SYNC = 7, 10  # libpq's results for an error, and for the end of a pipeline.
+# The undocumented parts of psycopg that the pipelines need. If one is missing, each statement is sent by itself.
+_INTERNALS = attrgetter("Transaction._get_enter_commands", "Transaction._get_commit_commands", "generators.fetch_many",
+                        "generators.send", "Connection._get_tx_start_command", "errors.error_from_result")
 
 
 def psycopg_execute(connection: Any, sql: str) -> None:
@@ -38,26 +48,27 @@ async def psycopg_execute_async(connection: Any, sql: str) -> None:
 @contextmanager
 def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     def begin(claims: str) -> None:
-        with connection.pipeline():
-            block.enter_context(import_module("psycopg").Transaction(connection))
-            connection.execute(claims, prepare=False)
+        transaction._get_enter_commands = lambda: ()
+        block.enter_context(transaction)
+        _send_together(connection, connection._get_tx_start_command(), claims.encode())
 
     def commit(check: str) -> None:
-        with _deferring_error_of_commit(connection, errors), connection.pipeline():
-            connection.execute(check, prepare=False)
+        transaction._get_commit_commands = lambda: ()
+        with _deferring_error_of_commit(connection, errors):
             block.close()
+            _send_together(connection, check.encode(), b"COMMIT")
 
     execute: Callable[[str], None] = partial(psycopg_execute, connection)
     errors: List[BaseException] = []
     require_idle(connection)
-    began_in_pipeline = is_in_pipeline(connection)
-    pipelines = _has_pipelines() and not began_in_pipeline
+    pipelines = _has_pipelines() and not is_in_pipeline(connection)
+    transaction = import_module("psycopg").Transaction(connection)
     try:
         with ExitStack() as block:  # Inside its transaction block, psycopg forbids commit().
             if pipelines and connection.autocommit:
                 run_blocking(fence.begin_postgresql, begin)
             else:
-                block.enter_context(connection.transaction())
+                block.enter_context(transaction if pipelines else connection.transaction())
                 run_blocking(partial(fence.before_work, POSTGRESQL), execute)
             yield connection
             pipelines = pipelines and _can_send_with_commit(connection)
@@ -70,7 +81,9 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
                 with suppress(connection.Error):
                     connection.rollback()
         finally:
-            if _is_spoiled(connection, began_in_pipeline):
+            # An interruption can keep psycopg from rolling back. Later writes on that connection would seem to succeed,
+            # and never be committed.
+            if is_busy(connection):
                 connection.close()
         raise
 
@@ -91,22 +104,50 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
 
 
 def _has_pipelines() -> bool:
-    pipeline = getattr(import_module("psycopg"), "Pipeline", None)
-    return pipeline is not None and pipeline.is_supported()
+    psycopg = import_module("psycopg")
+    try:
+        return bool(_INTERNALS(psycopg) and psycopg.Pipeline.is_supported())
+    except AttributeError:
+        return False
 
 
-def _is_spoiled(connection: Any, began_in_pipeline: bool) -> bool:
-    """An interruption can keep psycopg from rolling back, or from leaving the fence's pipeline. Later writes on that
-    connection would seem to succeed, and never be committed.
-    """
-    return is_busy(connection) or (is_in_pipeline(connection) and not began_in_pipeline)
+def _send_together(connection: Any, *statements: bytes) -> None:
+    """Sends the statements in one write, waits for all answers, and raises the first error."""
+    psycopg, pgconn = import_module("psycopg"), connection.pgconn
+    errors: List[Exception] = []
+
+    # At Ctrl-C, wait() cancels the running statement and finishes this generator, so the connection stays usable.
+    def exchange() -> Generator[Any, Any, None]:
+        pgconn.enter_pipeline_mode()
+        for statement in statements:
+            pgconn.send_query_params(statement, None)
+        pgconn.pipeline_sync()
+        yield from psycopg.generators.send(pgconn)
+        while results := (yield from psycopg.generators.fetch_many(pgconn)):
+            errors.extend(psycopg.errors.error_from_result(each, connection.info.encoding)
+                          for each in results if each.status == _PGRES_FATAL_ERROR)
+            if results[-1].status == _PGRES_PIPELINE_SYNC:
+                pgconn.exit_pipeline_mode()
+                return
+        raise psycopg.OperationalError("the connection is lost")
+
+    with connection.lock:
+        try:
+            connection.wait(exchange())
+        except psycopg.Error as error:  # The connection is broken. An earlier error may have the server's reason.
+            errors.append(error)
+        finally:
+            if is_in_pipeline(connection):  # The wait was cut short. psycopg's ROLLBACK would never get its answer.
+                pgconn.finish()
+    if errors:
+        raise errors.pop(0)
 
 
 def _can_send_with_commit(connection: Any) -> bool:
     """Unread input may be the server's reason for ending the session, such as a timeout. A pipeline would lose it, and
     the outcome would count as unknown.
     """
-    if connection.info.transaction_status != PQTRANS_INTRANS:
+    if connection.info.transaction_status != PQTRANS_INTRANS or is_in_pipeline(connection):
         return False
     with DefaultSelector() as selector:
         selector.register(connection.fileno(), EVENT_READ)
@@ -121,9 +162,6 @@ def _deferring_error_of_commit(connection: Any, errors: List[BaseException]) -> 
     try:
         yield
     except BaseException as error:
-        if connection.info.transaction_status != PQTRANS_INERROR:
-            errors.append(error)
-        elif isinstance(error, import_module("psycopg").errors.PipelineAborted) and error.__context__:
-            raise error.__context__ from None  # psycopg's report of the skipped COMMIT has hidden the check's error.
-        else:
+        if connection.info.transaction_status == PQTRANS_INERROR:
             raise
+        errors.append(error)

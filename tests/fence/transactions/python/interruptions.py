@@ -1,11 +1,14 @@
 """What each driver does when the database ends its transaction, and which errors the retry loop repeats."""
 import contextlib
+import signal
+import threading
 import types
+from unittest import mock
 
 import drivers
 import psycopg
 from drivers import finish
-from habits import expect, habit
+from habits import expect, habit, refused, stale_grant
 from rig import wait_for
 
 import fencelock
@@ -81,6 +84,46 @@ def a_session_that_ends_before_the_commit_keeps_the_error_of_the_server(driver, 
         with expect.assertRaisesRegex(psycopg.Error, "administrator command"), fenced(victim, lock) as handle:
             process = number(victim, handle, "SELECT pg_backend_pid()")
             expect.assertTrue(number(admin, admin.database, f"SELECT pg_terminate_backend({process}, 60000)"))
+
+
+@habit("psycopg-autocommit")
+def a_signal_ends_a_blocked_claim_with_the_error_of_its_handler(driver, database, lock):
+    def interrupt(process):
+        wait_for(lambda: number(driver, database, f"SELECT cardinality(pg_blocking_pids({process}))"), "the claim")
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+
+    for kind in KeyboardInterrupt, SystemExit, TimeoutError:
+        usual = signal.signal(signal.SIGUSR1, mock.Mock(side_effect=kind))
+        with contextlib.closing(drivers.connect(driver.name, *driver.where)) as victim, database.transaction():
+            fencelock.claim(database, lock)
+            threading.Thread(target=interrupt, args=[victim.database.info.backend_pid]).start()
+            with expect.assertRaises(kind), fencelock.fenced(victim.database, lock, wait=30):
+                expect.fail("the work ran")
+            if kind is KeyboardInterrupt or not victim.database.closed:
+                expect.assertEqual(victim.database.info.transaction_status, psycopg.pq.TransactionStatus.IDLE)
+                expect.assertFalse(victim.database.pgconn.pipeline_status)
+        signal.signal(signal.SIGUSR1, usual)
+
+
+@habit("psycopg-autocommit")
+def a_session_that_ends_before_the_claim_keeps_the_error_of_the_server(driver, database, lock):
+    victim = drivers.connect(driver.name, *driver.where)
+    database.execute("SELECT pg_terminate_backend(%s, 60000)", [victim.database.info.backend_pid])
+    with expect.assertRaisesRegex(psycopg.Error, "administrator command"), fenced(victim, lock):
+        expect.fail("the work ran")
+
+
+@habit("psycopg-autocommit")
+def a_psycopg_with_other_internals_keeps_every_refusal(driver, database, lock):
+    with mock.patch.dict(vars(psycopg.generators)):
+        del psycopg.generators.fetch_many
+        stale = stale_grant(database)
+        with expect.assertRaises(fencelock.LockLost), fenced(driver, stale):
+            expect.fail("the work ran")
+        with refused("TRANSACTION_ENDED", "ended early"), fenced(driver, lock):
+            for statement in "ROLLBACK", "BEGIN", INSERT:
+                database.execute(statement)
+        expect_recovery_without_payment(driver, lock)
 
 
 @habit("django|sqlalchemy-(session|async)")
