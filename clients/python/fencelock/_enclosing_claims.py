@@ -26,23 +26,28 @@ BRIEF_WAIT_MS = 100
 @dataclass(eq=False)
 class _Block:
     fence: Fence
+    database: object  # The object that was passed to fenced().
     runner: object  # The thread or task that runs the block, or None once the block has ended.
 
 
 _blocks: WorkVariable[Tuple[_Block, ...]] = WorkVariable("enclosing_claims", default=())
 
 
+def open_blocks() -> Tuple[_Block, ...]:
+    # Skip blocks that have ended: a task can outlive the blocks whose context it inherited.
+    return tuple(block for block in _blocks.get() if block.runner)
+
+
 @contextmanager
-def enclosing(fence: Fence) -> Iterator[None]:
+def enclosing(fence: Fence, database: object) -> Iterator[None]:
     """Records `fence` as an enclosing block. Use it around a transaction that only the current thread or task can end.
     """
-    block, outer = _Block(fence, _runner()), tuple(each for each in _blocks.get() if each.runner)
-    _blocks.set((*outer, block))
+    block = _Block(fence, database, _runner())
     try:
-        yield
+        with _blocks.set_to((*open_blocks(), block)):
+            yield
     finally:
         block.runner = None
-        _blocks.set(outer)
 
 
 def conflict_of(fence: Fence) -> Optional[Claim]:

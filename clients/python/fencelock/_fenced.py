@@ -2,14 +2,13 @@
 from __future__ import annotations
 
 from contextlib import AsyncExitStack, ExitStack, contextmanager
-from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Tuple, Union
+from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Union
 
 from . import _fence_drivers as drivers
 from . import _fence_psycopg as psycopg
 from . import _fence_sqlalchemy as alchemy
 from ._arguments import Seconds
-from ._context import WorkVariable
-from ._enclosing_claims import enclosing as enclosing_claims
+from ._enclosing_claims import enclosing, open_blocks
 from ._fence import Fence, Grant, in_transaction
 from ._fence_django import django_transaction
 from ._unused import Unused
@@ -38,8 +37,6 @@ _ASYNC: Dict[str, Begin] = {
     "sqlalchemy.AsyncSession": alchemy.async_transaction,
     "sqlalchemy.async_scoped_session": alchemy.async_scoped_session_transaction,
 }
-
-_enclosing: WorkVariable[Tuple[fenced, ...]] = WorkVariable("fenced", default=())
 
 
 class fenced:
@@ -100,23 +97,20 @@ class fenced:
 
     @contextmanager
     def _open(self) -> Iterator[Fence]:
-        # Skip blocks that have ended: a task can outlive the blocks whose context it inherited.
-        enclosing = tuple(outer for outer in _enclosing.get() if outer._is_open)
+        outer = open_blocks()
         # Refuse nested blocks. A pool would give the inner block another connection, whose claim would wait forever
         # for the outer block.
-        is_nested = any(outer._database is self._database for outer in enclosing)
+        is_nested = any(block.database is self._database for block in outer)
         if self._is_open or is_nested and _SYNC.get(self._kind) is not django_transaction:
             raise in_transaction()
         self._is_open = True
-        _enclosing.set((*enclosing, self))
         try:
-            fence = Fence(self._lock, self._resource, self._wait, len(enclosing))
+            fence = Fence(self._lock, self._resource, self._wait, len(outer))
             fence.connection = self._database
-            with fence.recording(), enclosing_claims(fence):
+            with fence.recording(), enclosing(fence, self._database):
                 yield fence
         finally:
             self._is_open = False
-            _enclosing.set(enclosing)
 
 
 def kinds_of(given: object) -> List[str]:

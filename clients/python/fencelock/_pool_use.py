@@ -34,7 +34,7 @@ def expecting_use(connection: Any) -> Iterator[None]:
         block.has_used_connection = True
 
     event, engine = import_module("sqlalchemy.event"), connection.engine
-    block, outer = _Block(engine.pool), _blocks.get()
+    block = _Block(engine.pool)
     # SQLAlchemy cannot change the listeners of an event while other threads run them. So these listeners stay, and
     # they avoid `before_cursor_execute`, where tracing and logging have theirs.
     for name in "do_execute", "do_executemany", "do_execute_no_params":
@@ -44,11 +44,8 @@ def expecting_use(connection: Any) -> Iterator[None]:
         event.listen(connection, "before_cursor_execute", note_use)
     except import_module("sqlalchemy.exc").InvalidRequestError:
         note_use()  # SQLAlchemy 1.4 refuses this listener if the engine came from execution_options().
-    _blocks.set((*outer, block))
-    try:
+    with _blocks.set_to((*_blocks.get(), block)):
         yield
-    finally:
-        _blocks.set(outer)
     if block.has_used_pool and not block.has_used_connection:
         raise FenceError("your code did not use the fenced connection, but another one, whose statements are not "
                          "protected: use the connection or session from `with fenced(...) as`. If you use only its "
