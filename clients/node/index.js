@@ -11,10 +11,10 @@ const { FenceError, fenced } = require("./fenced");
 const { lead } = require("./lead");
 const { Lock, asyncDispose, runUnderLock } = require("./lock");
 const { lib } = require("./native");
-const { callbacks, functions } = require("./relay");
+const { functions } = require("./relay");
 const { isRetryable } = require("./retry");
 const { Session } = require("./session");
-const { descriptionAt, historyAt, listingAt } = require("./values");
+const { descriptionAt, eventAt, historyAt, leaderAt, listingAt } = require("./values");
 const { follow } = require("./watch");
 
 const { text, file, flag, count, milliseconds } = check;
@@ -116,12 +116,12 @@ class Client {
 
   watch(name, options) {
     const { prefix = false, signal } = check.options(options, "watch()", { prefix: flag, signal: check.signal });
-    return follow(this.#session, lib.fl_watch_async, [text(name, "name"), prefix, callbacks.event], signal);
+    return follow(this.#session, lib.fl_watch_async, [text(name, "name"), prefix], eventAt, signal);
   }
 
   observe(name, options) {
     const { signal } = check.options(options, "observe()", { signal: check.signal });
-    return follow(this.#session, lib.fl_observe_leader_async, [text(name, "name"), callbacks.leader], signal);
+    return follow(this.#session, lib.fl_observe_leader_async, [text(name, "name")], leaderAt, signal);
   }
 }
 

@@ -177,12 +177,8 @@ EXPORTED void relay_on_election_error(void *ctx, void *election, const void *err
     relay("failed", ctx, 0, error, election);
 }
 
+/* For a watch's events, and for an observer's leaders. */
 EXPORTED void relay_on_event(void *ctx, const void *event)
 {
     relay("event", ctx, 0, event, NULL);
-}
-
-EXPORTED void relay_on_leader(void *ctx, const void *leader)
-{
-    relay("leader", ctx, 0, leader, NULL);
 }

@@ -17,7 +17,7 @@ const removeCleanupHook = host.func("int napi_remove_env_cleanup_hook(void *, vo
 /** @param {import("koffi").LibraryHandle} file @param {string} prefix @param {string[]} names */
 const addresses = (file, prefix, names) => Object.fromEntries(names.map((name) => [name, file.symbol(prefix + name)]));
 const callbacks = addresses(relay, "relay_on_", [
-  "result", "done", "released", "lost", "waiter", "wait_error", "state", "elected", "election_error", "event", "leader"]);
+  "result", "done", "released", "lost", "waiter", "wait_error", "state", "elected", "election_error", "event"]);
 /** The addresses of the library functions that are called from native code instead of from JavaScript. */
 const functions = addresses(library, "fl_", [
   "client_dispatch", "client_free", "client_abandon", "election_free", "lock_free", "description_free", "listing_free",

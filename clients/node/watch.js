@@ -1,6 +1,6 @@
 "use strict";
 /** @import { Session } from "./session" */
-const { eventAt, leaderAt } = require("./values");
+const { callbacks } = require("./relay");
 
 /** When this many events are unread, a watch stops reading from the server until the reader catches up. */
 const BACKLOG_MAX = 1000;
@@ -8,27 +8,25 @@ const BACKLOG_MAX = 1000;
 /**
  * Yields the events of a native watch or observer, until the caller's loop ends, the signal is aborted, or the request
  * fails.
- * @param {Session} session @param {Function} start @param {unknown[]} args @param {AbortSignal} [signal]
+ * @param {Session} session @param {Function} start @param {unknown[]} args
+ * @param {(pointer: bigint) => object} read @param {AbortSignal} [signal]
  */
-async function* follow(session, start, args, signal) {
+async function* follow(session, start, args, read, signal) {
   /** @type {object[]} */
   const backlog = [];
   /** @type {(value?: unknown) => void} */
   let wake = () => {};
   let hasEnded = false;
-  /** @param {object} event */
-  const add = (event) => {
-    if (backlog.push(event) === BACKLOG_MAX) request.pause(true);
+  /** @param {number} _ @param {bigint} pointer */
+  const add = (_, pointer) => {
+    if (backlog.push(read(pointer)) === BACKLOG_MAX) request.pause(true);
     wake();
   };
   const end = () => {
     hasEnded = true;
     wake();
   };
-  const request = session.start(start, args, signal, {
-    event: (_, event) => add(eventAt(event)),
-    leader: (_, leader) => add(leaderAt(leader)),
-  });
+  const request = session.start(start, [...args, callbacks.event], signal, { event: add });
   request.answer.then(end, end);
   try {
     while (backlog.length > 0 || !hasEnded) {
