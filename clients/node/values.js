@@ -22,11 +22,6 @@ function tokenOf(item) {
   return item.token || item.fast_token.value;
 }
 
-/** @param {number} slot */
-function slotFrom(slot) {
-  return slot < 0 ? undefined : slot;
-}
-
 /** @param {any} holder @returns {api.Holder} */
 function holderFrom(holder) {
   return {
@@ -50,8 +45,8 @@ function describedHolder(description, pointer) {
 function membersOf(lock) {
   return pointersOf(lib.fl_lock_member, lock).map((pointer) => {
     const { name, mode, limit, slot, take, slots } = read(pointer, structs.fl_set_member);
-    const member = { name, mode: MODES[mode], permits: limit, slot: slotFrom(slot) };
-    return slot < 0 ? member : { ...member, slots: readNumbers(slots, take) };
+    const member = { name, mode: MODES[mode], permits: limit, slot: undefined };
+    return slot < 0 ? member : { ...member, slot, slots: readNumbers(slots, take) };
   });
 }
 
