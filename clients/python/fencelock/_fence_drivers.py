@@ -90,7 +90,12 @@ class _PyMySQLTransaction:
             self._connection.rollback()
 
     def restore(self) -> None:
-        self._connection.autocommit(self._had_autocommit)
+        # PyMySQL misses a transaction that a failed procedure has left open. Turning autocommit back on would commit
+        # that transaction, and leaving it off would silently lose the application's later writes.
+        if self.is_foreign and self._had_autocommit:
+            self.close()
+        else:
+            self._connection.autocommit(self._had_autocommit)
 
 
 @contextmanager

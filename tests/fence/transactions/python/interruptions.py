@@ -126,6 +126,18 @@ def a_psycopg_with_other_internals_keeps_every_refusal(driver, database, lock):
         expect_recovery_without_payment(driver, lock)
 
 
+@habit("pymysql-autocommit")
+def a_refusal_does_not_commit_what_a_failed_procedure_has_left(driver, database, lock):
+    victim = drivers.connect(driver.name, *driver.where)
+    driver.execute(database, f"CREATE PROCEDURE fail() BEGIN START TRANSACTION; {INSERT}; SIGNAL SQLSTATE '45000'; END")
+    expect.assertRaisesRegex(Exception, "1644", victim.execute, victim.database, "CALL fail()")
+    with refused("IN_TRANSACTION", "already open"), fenced(victim, lock):
+        expect.fail("the work ran")
+    driver.execute(database, "DROP PROCEDURE fail")
+    expect_recovery_without_payment(driver, lock)
+    expect.assertFalse(victim.database.open)
+
+
 @habit("django|sqlalchemy-(session|async)")
 def after_a_claim_the_framework_reconnects_only_for_the_next_attempt(driver, database, lock):
     def attempt(then):
