@@ -35,7 +35,7 @@ func (f *fence) useTransaction(ctx context.Context, given any) error {
 	}
 	execute := pgxExecutor(tx)
 	if _, ok := tx.(PgxTx); ok && execute != nil {
-		f.execute, f.store, f.isKnownOpen = execute, postgresqlStore, isOpenPgxTx(tx)
+		f.execute, f.store, f.pgConn = execute, postgresqlStore, pgConnOf(tx)
 		return nil
 	}
 	if _, ok := tx.(sqlHandle); ok || execute != nil {

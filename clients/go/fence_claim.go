@@ -91,7 +91,8 @@ type fence struct {
 	// of its own. Only a probe of two statements detects that.
 	mayLeaveTransaction bool
 
-	isKnownOpen   bool // whether the server's last answer has reported an open transaction
+	pgConn pgConn // the connection under a transaction of pgx, or nil
+
 	isMarkedByKit bool // whether MySQL's kit has set the savepoint that marks the transaction
 }
 

@@ -25,9 +25,6 @@ const (
 )
 
 var (
-	// The transaction has failed, or the setting that marks it is empty or unknown.
-	postgresqlEnded = []string{"25P02", "22P02", "42704"}
-
 	mysqlCannotPrepare = []string{"Error 1295"}
 	mysqlCannotCall    = []string{"Error 1305", "Error 1370"}               // The procedure is missing, or not granted.
 	mysqlInterrupted   = []string{"Error 1317", "Error 1969", "Error 3024"} // A procedure cannot clean up after these.
@@ -60,15 +57,15 @@ func (f *fence) joinPostgresql(ctx context.Context, claims []fenceClaim) error {
 	probes := []string{postgresqlProbe}
 	if f.mayLeaveTransaction {
 		probes = []string{probe, releaseProbe}
-	} else if f.isKnownOpen {
-		probes = nil
+	} else if f.pgConn != nil && f.pgConn.TxStatus() == 'T' {
+		probes = nil // The server's last answer has reported an open transaction.
 	}
 	for _, statement := range probes {
 		if err := f.execute(ctx, statement); err != nil {
 			return outsideIf(err, f.store.ended)
 		}
 	}
-	return f.sendTogether(ctx, claims)
+	return f.sendClaims(ctx, claims)
 }
 
 func (f *fence) joinMySQL(ctx context.Context, claims []fenceClaim) error {
@@ -108,18 +105,19 @@ func outsideIf(err error, codes []string) error {
 	return err
 }
 
-// beforeWork sends the claims of a transaction that has just begun, and marks that transaction.
+// beforeWork sends the claims of a transaction that has just begun, and marks it with a savepoint.
 func (f *fence) beforeWork(ctx context.Context) error {
-	switch f.store {
-	case postgresqlStore:
-		return f.sendTogether(ctx, f.claims, postgresqlMark)
-	case mysqlStore:
+	if f.store == mysqlStore {
 		err := f.callMySQLKit(ctx, f.claims, "begun")
 		if f.isMarkedByKit = !hasSQLCode(err, mysqlCannotCall); f.isMarkedByKit {
 			return err
 		}
+	} else if f.pgConn != nil {
+		return f.await(ctx, f.claims, func() error {
+			return executeTogether(ctx, f.pgConn, postgresqlClaims(f.claims, f.limit()), mark)
+		})
 	}
-	if err := f.sendEach(ctx, f.claims); err != nil {
+	if err := f.sendClaims(ctx, f.claims); err != nil {
 		return err
 	}
 	return f.execute(ctx, mark)
@@ -128,27 +126,20 @@ func (f *fence) beforeWork(ctx context.Context) error {
 // afterWork fails if the work has ended the transaction early. It also checks the shared locks again, because the first
 // claim of a resource does not wait for readers.
 func (f *fence) afterWork(ctx context.Context) error {
-	shared := f.sharedClaims()
-	switch {
-	case f.store == postgresqlStore:
-		return endedIf(ctx, f.sendTogether(ctx, shared, postgresqlCheckMark), postgresqlEnded)
-	case f.isMarkedByKit && len(shared) == 0: // This needs no kit, so the work may have changed the database.
+	if f.isMarkedByKit && len(f.sharedClaims()) == 0 { // This needs no kit, so the work may have changed the database.
 		return endedIf(ctx, f.execute(ctx, "RELEASE SAVEPOINT fencelock_work"), f.store.ended)
-	case f.isMarkedByKit:
-		return endedIf(ctx, f.callMySQLKit(ctx, shared, "last"), mysqlEnded)
-	}
-	if err := endedIf(ctx, f.execute(ctx, releaseMark), f.store.ended); err != nil {
+	} else if f.isMarkedByKit {
+		return endedIf(ctx, f.callMySQLKit(ctx, f.sharedClaims(), "last"), mysqlEnded)
+	} else if err := endedIf(ctx, f.execute(ctx, releaseMark), f.store.ended); err != nil {
 		return err
 	}
-	return f.sendEach(ctx, shared)
+	return f.sendClaims(ctx, f.sharedClaims())
 }
 
 func endedIf(ctx context.Context, err error, codes []string) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(err, ErrLockLost): // The digits of its tokens may look like a code.
-		return err
 	case errors.Is(err, sql.ErrTxDone) || hasMessage(err, pgxTxClosed) || hasSQLCode(err, codes):
 		return fenceError("TRANSACTION_ENDED", "the fenced transaction ended early, because your code committed, rolled "+
 			"back or ignored a database error: later statements were not protected", err)
@@ -177,9 +168,12 @@ func (f *fence) limit() time.Duration {
 	return Forever
 }
 
-// sendTogether sends the calls and all claims to PostgreSQL in one statement.
-func (f *fence) sendTogether(ctx context.Context, claims []fenceClaim, calls ...string) error {
-	return f.send(ctx, claims, postgresqlClaims(claims, f.limit(), calls...))
+// sendClaims sends the claims without MySQL's fencelock_claim_all().
+func (f *fence) sendClaims(ctx context.Context, claims []fenceClaim) error {
+	if f.store == postgresqlStore && len(claims) > 0 {
+		return f.send(ctx, claims, postgresqlClaims(claims, f.limit()))
+	}
+	return f.sendEach(ctx, claims)
 }
 
 // callMySQLKit makes all claims in one call. After an error of mysqlCannotCall, it has done nothing.
@@ -219,10 +213,15 @@ func (f *fence) sendEach(ctx context.Context, claims []fenceClaim) (err error) {
 	return err
 }
 
-// send runs a statement that makes the claims. It logs a long wait, and translates the database's error.
+// send runs a statement that makes the claims.
 func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string) error {
+	return f.await(ctx, claims, func() error { return f.execute(ctx, statement) })
+}
+
+// await calls a function that makes the claims. It logs a long wait, and translates the database's error.
+func (f *fence) await(ctx context.Context, claims []fenceClaim, run func() error) error {
 	if len(claims) == 0 {
-		return f.execute(ctx, statement)
+		return run()
 	}
 	isLimited := f.limit() != Forever
 	if !isLimited {
@@ -231,7 +230,7 @@ func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string)
 				describeClaims(claims), f.patience, blocker, f.store.remedy)
 		}).Stop()
 	}
-	err := f.execute(ctx, statement)
+	err := run()
 	switch {
 	case hasSQLCode(err, f.store.stale):
 		return f.staleError(ctx, failedClaim(f.store, claims, err), err)

@@ -34,11 +34,6 @@ const (
 
 	// nameTheBlocked makes PostgreSQL's kit name the resource in the error for a lock timeout.
 	nameTheBlocked = "set_config('fencelock.several', 'on', true)"
-
-	// Like a savepoint, a local setting disappears with its transaction, but it needs no statement of its own. Without
-	// it, the cast fails. The check also writes the setting, so that Pgpool-II sends it to the primary.
-	postgresqlMark      = "set_config('fencelock.open', 'on', true)"
-	postgresqlCheckMark = "set_config('fencelock.open', CAST(CAST(current_setting('fencelock.open') AS boolean) AS text), true)"
 )
 
 var claimNumberPattern = regexp.MustCompile(`.*\(claim (\d+)\)`)
@@ -47,9 +42,10 @@ func limitIn(unit, wait time.Duration) int64 {
 	return int64((clock.Min(clock.Max(wait, 1), limitMax) + unit - 1) / unit)
 }
 
-// postgresqlClaims returns one statement that makes the given calls, and then all claims. PostgreSQL evaluates the
-// elements of an array in order, so the claims keep their order, and the limit applies to all.
-func postgresqlClaims(claims []fenceClaim, wait time.Duration, calls ...string) string {
+// postgresqlClaims returns one statement for all claims. PostgreSQL evaluates the elements of an array in order, so the
+// claims keep their order, and the limit applies to all.
+func postgresqlClaims(claims []fenceClaim, wait time.Duration) string {
+	var calls []string
 	if wait != Forever {
 		calls = append(calls, fmt.Sprintf(postgresqlLimit, limitIn(time.Millisecond, wait)))
 		if len(namesOf(claims)) > 1 {

@@ -9,7 +9,6 @@ import (
 )
 
 const (
-	pgxPackage  = "github.com/jackc/pgx/v5"
 	pgxTxClosed = "tx is closed" // the message of pgx.ErrTxClosed
 
 	// pgxRollbackTimeout limits the wait for a rollback. After this time, pgx closes the connection, which also rolls
@@ -75,7 +74,7 @@ func FencedPgx[Tx PgxTx](ctx context.Context, db PgxDB[Tx], lock Grant, work fun
 }
 
 func (f *fence) usePgx(ctx context.Context, tx PgxTx) error {
-	f.execute, f.store = pgxExecutor(tx), postgresqlStore
+	f.execute, f.store, f.pgConn = pgxExecutor(tx), postgresqlStore, pgConnOf(tx)
 	switch level := f.transaction.Isolation; {
 	case f.execute == nil:
 		return invalidArgument("db", fmt.Sprintf("db began a transaction of type %T, which lacks pgx.Tx's Exec method", tx))
@@ -102,36 +101,19 @@ func hasPgxTransaction(db any) bool {
 	if _, ok := db.(PgxTx); ok {
 		return true
 	}
-	connection, ok := pgConnOf(db)
+	db = resultOr(reflect.ValueOf(db).MethodByName("Conn"), db)
+	db = resultOr(reflect.ValueOf(db).MethodByName("PgConn"), db)
+	connection, ok := db.(pgConn)
 	return ok && !connection.IsClosed() && connection.TxStatus() != 'I'
 }
 
-// isOpenPgxTx reports whether tx is one of pgx's own transactions, and is open. A wrapper's Exec may use another
-// connection.
-func isOpenPgxTx(tx any) bool {
-	if path := reflect.Indirect(reflect.ValueOf(tx)).Type().PkgPath(); path != pgxPackage && path != pgxPackage+"/pgxpool" {
-		return false
-	}
-	connection, ok := pgConnOf(tx)
-	return ok && connection.TxStatus() == 'T'
-}
-
-// pgConn is a *pgconn.PgConn.
-type pgConn interface {
-	IsClosed() bool
-	TxStatus() byte
-}
-
-// pgConnOf returns the connection under an object of pgx. The package does not import pgx, so it uses reflection.
-func pgConnOf(object any) (pgConn, bool) {
-	for _, name := range []string{"Conn", "PgConn"} {
-		getter := reflect.ValueOf(object).MethodByName(name)
-		if getter.IsValid() && getter.Type().NumIn() == 0 && getter.Type().NumOut() == 1 {
-			if inner := getter.Call(nil)[0].Interface(); !isNil(inner) {
-				object = inner
-			}
+// resultOr calls a method without parameters, and returns its result. It returns `otherwise` if there is no such
+// method, or if the result is nil.
+func resultOr(getter reflect.Value, otherwise any) any {
+	if getter.IsValid() && getter.Type().NumIn() == 0 && getter.Type().NumOut() == 1 {
+		if result := getter.Call(nil)[0].Interface(); !isNil(result) {
+			return result
 		}
 	}
-	connection, ok := object.(pgConn)
-	return connection, ok
+	return otherwise
 }

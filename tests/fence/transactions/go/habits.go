@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"time"
 
 	fencelock "github.com/fencelock/fencelock/clients/go"
 )
@@ -14,28 +13,7 @@ func habits(ctx context.Context, lock fencelock.Grant) error {
 	if err := contextHabits(ctx, lock); err != nil || store == "sqlite" {
 		return err
 	}
-	if store == "postgresql" {
-		if err := staleAtTheLastCheck(ctx); err != nil {
-			return err
-		}
-	}
 	return endedConnection(ctx, lock)
-}
-
-type sharedGrant struct{ grant }
-
-func (sharedGrant) Check(time.Duration) error { return nil }
-func (sharedGrant) Mode() string              { return "shared" }
-
-// staleAtTheLastCheck: the result is a loss, even if the higher token contains the SQLSTATE of a missing mark.
-func staleAtTheLastCheck(ctx context.Context) error {
-	err := current.fenced(ctx, sharedGrant{grant{"overtaken", 1}}, func(_ context.Context, tx handle) error {
-		return tx.execute("SELECT fencelock.claim('overtaken', 42704)")
-	})
-	if _, isLost := err.(*fencelock.LockLost); !isLost {
-		return fmt.Errorf("not a loss: %v", err)
-	}
-	return nil
 }
 
 // contextHabits: a cancelled context and a panic roll back, a nil lock is named, a context can outlive its work, and
