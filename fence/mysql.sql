@@ -23,7 +23,7 @@
 -- ROLLBACK, and repeat the transaction.
 --
 -- An equal token is accepted: one holder may write twice. A lower one raises SQLSTATE 45000, error
--- 32001, and changes nothing: ROLLBACK, and acquire the lock again.
+-- 32001: ROLLBACK, and acquire the lock again.
 --
 -- The procedures run with the rights of the user who loaded this file. Applications need EXECUTE on
 -- them and no right on the table, so that they cannot lower a token: GRANT EXECUTE ON PROCEDURE
@@ -411,9 +411,9 @@ END //
 -- a snapshot, and the rollback drops it again only if the transaction used no table before.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_compare_snapshot */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_compare_snapshot(
-    the_key VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
+    the_key VARBINARY(512), own_token BIGINT, is_shared BOOLEAN, OUT latest BIGINT UNSIGNED) SQL SECURITY DEFINER
 BEGIN
-    DECLARE latest, visible BIGINT UNSIGNED;
+    DECLARE visible BIGINT UNSIGNED;
     DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
 
     SAVEPOINT fencelock_before_snapshot;
@@ -424,13 +424,14 @@ BEGIN
     END IF;
     IF latest IS NOT NULL THEN
         SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_key;
+        BEGIN
+            -- Autocommit has no savepoints. It keeps no snapshot either, nor the lock between the two reads.
+            DECLARE CONTINUE HANDLER FOR 1305 SET visible = latest;
+            ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
+        END;
         IF NOT latest <=> visible THEN
             CALL fencelock_refuse_snapshot();
         END IF;
-        BEGIN
-            DECLARE CONTINUE HANDLER FOR 1305 BEGIN END; -- autocommit has no savepoints
-            ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
-        END;
     END IF;
 END //
 
@@ -454,7 +455,7 @@ BEGIN
         CALL fencelock_require_one_server();
     END IF;
     IF snapshot_test = 'compare' THEN
-        CALL fencelock_compare_snapshot(the_resource, own_token, is_shared);
+        CALL fencelock_compare_snapshot(the_resource, own_token, is_shared, latest);
     END IF;
     CALL fencelock_alias(the_resource, the_alias);
     IF is_shared THEN
@@ -544,13 +545,26 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_slot(
     the_resource VARBINARY(512), the_slot BIGINT, new_token BIGINT) SQL SECURITY DEFINER
 BEGIN
     DECLARE the_key BLOB DEFAULT CONCAT(the_resource, X'1F', the_slot);
+    DECLARE snapshot_test VARBINARY(8);
+    DECLARE latest BIGINT UNSIGNED;
 
     IF the_key IS NULL OR the_slot < 0 OR LENGTH(the_key) > 512 THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
             MESSAGE_TEXT = 'fencelock: the claim of a slot needs a resource of at most 505 bytes and a slot from 0';
     END IF;
-    CALL fencelock_check_shared(the_resource, new_token);
-    CALL fencelock_claim(the_key, new_token);
+    CALL fencelock_choose_snapshot_test(snapshot_test);
+    IF snapshot_test = 'compare' AND new_token > 0 THEN
+        CALL fencelock_compare_snapshot(the_resource, new_token, TRUE, latest);
+    END IF;
+    -- If the name has a row, its check keeps a lock, and a later comparison could not drop its snapshot.
+    IF latest IS NOT NULL THEN
+        CALL fencelock_require_one_server();
+        CALL fencelock_compare_snapshot(the_key, new_token, FALSE, latest);
+        SET snapshot_test = 'none';
+    END IF;
+    CALL fencelock_enter(the_resource, new_token, TRUE, snapshot_test);
+    CALL fencelock_enter(the_key, new_token, FALSE, snapshot_test);
+    CALL fencelock_warn_of_autocommit();
 END //
 
 -- A claim or shared check for a transaction that should survive the refusal of an outdated snapshot.

@@ -38,8 +38,7 @@ class EveryServer(MysqlSuite):
         for number, call in enumerate((*CALLS.values(), *JOINS)):
             for token in 5, 7:  # without a row, and with one
                 self.assert_sees_a_later_commit(f"{number}/{token}", call.format(number, token))
-                if call != CALLS["permit"]:  # which would then lock two rows, like a set
-                    self.claim(str(number), token)
+                self.claim(str(number), token)
         self.assert_sees_a_later_commit("check", "check('0', 7)")
 
     def test_a_set_that_begins_the_transaction_takes_no_snapshot(self):
@@ -210,6 +209,20 @@ class EveryServer(MysqlSuite):
             for _ in range(2):
                 self.enter(how, how, token + 1, side)
             self.sql("COMMIT", on=side)
+
+    def test_a_permit_needs_a_snapshot_that_has_the_last_holder_of_its_slot(self):
+        self.claim("a", 1)
+        self.begin_and_read(self.sides[0])
+        self.enter("permit", "a", 2, None)
+        self.assertRaisesRegex(pymysql.Error, "32007", self.enter, "permit", "a", 3, self.sides[0])
+
+    def test_a_call_under_autocommit_accepts_a_commit_between_its_reads(self):
+        read = "SELECT checks INTO visible"
+        self.load(KIT.replace(read, f"UPDATE fencelock_fence SET checks = checks + 1; {read}"))
+        for call in "claim('a', 1)", "check('a', 1)", "check_shared('a', 1)", "join('a', 1, FALSE)":
+            self.sql("CALL fencelock_" + call)
+        self.sql("BEGIN")
+        self.assertRaisesRegex(pymysql.Error, "32007", self.sql, "CALL fencelock_join('a', 1, FALSE)")
 
     def test_a_check_needs_a_snapshot_that_has_its_claim(self):
         self.begin_and_read(self.sides[0])
