@@ -61,7 +61,7 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     execute: Callable[[str], None] = partial(psycopg_execute, connection)
     errors: List[BaseException] = []
     require_idle(connection)
-    pipelines = _has_pipelines() and not is_in_pipeline(connection)
+    pipelines = _can_use_pipelines(connection)
     transaction = import_module("psycopg").Transaction(connection)
     try:
         with ExitStack() as block:  # Inside its transaction block, psycopg forbids commit().
@@ -103,10 +103,13 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
         raise
 
 
-def _has_pipelines() -> bool:
+def _can_use_pipelines(connection: Any) -> bool:
     psycopg = import_module("psycopg")
     try:
-        return bool(_INTERNALS(psycopg) and psycopg.Pipeline.is_supported())
+        # Tracing replaces the cursor's execute(), and would miss the statements of a pipeline.
+        is_traced = connection.cursor_factory.execute is not psycopg.Cursor.execute
+        return bool(_INTERNALS(psycopg) and psycopg.Pipeline.is_supported() and not is_traced
+                    and not is_in_pipeline(connection))
     except AttributeError:
         return False
 

@@ -258,6 +258,20 @@ def the_transaction_has_the_modes_of_the_connection(_, database, lock):
     database.isolation_level = database.deferrable = database.read_only = None
 
 
+@habit("psycopg(-autocommit)?")
+def a_tracing_cursor_sees_the_claim_and_the_last_check(_, database, lock):
+    class Tracing(psycopg.Cursor):
+        def execute(self, query, *arguments, **options):
+            traced.append(query)
+            return super().execute(query, *arguments, **options)
+
+    traced, usual, database.cursor_factory = [], database.cursor_factory, Tracing
+    with fenced(database, lock):
+        expect.assertIn("fencelock.claim", traced.pop())
+    database.cursor_factory = usual
+    expect.assertIn("current_setting", traced.pop())
+
+
 @habit("psycopg2?(-autocommit)?")
 def the_error_after_reset_all_names_it(_, database, lock):
     with refused("TRANSACTION_ENDED", "RESET ALL"), fenced(database, lock):
