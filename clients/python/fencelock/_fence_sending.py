@@ -47,6 +47,7 @@ class Frame:
 
     first: Sequence[str] = ()  # Boolean expressions before and after the claims, in the same statement.
     last: Sequence[str] = ()
+    unless: str = ""  # A condition under which the claims are left out.
 
 
 def no_kit(store: Store) -> FenceError:
@@ -75,7 +76,8 @@ async def send_to_postgresql(execute: Execute, claims: List[Claim], frame: Frame
         if len({own.resource.partition(SLOT_SEPARATOR)[0] for own in claims}) > 1:
             calls.insert(0, "set_config('fencelock.several', 'on', true)")  # A timeout then names its resource.
         calls = [POSTGRESQL.set_limit.format(ms=limit_ms), *calls, POSTGRESQL.restore_limit]
-    elements = ", ".join([*frame.first, *(f"{call} IS NULL" for call in calls), *frame.last])
+    element = f"CASE WHEN NOT ({frame.unless}) THEN {{}} IS NULL END" if frame.unless else "{} IS NULL"
+    elements = ", ".join([*frame.first, *map(element.format, calls), *frame.last])
     # For an array as the result, asyncpg prepares a query of its own, whose name collides behind PgBouncer.
     text = f"SELECT cardinality(ARRAY[{elements}])"
     try:

@@ -298,6 +298,12 @@ class PostgresqlCases:
             self.enter()
             self.expect("ok", "return")
 
+    def test_a_reader_can_make_its_transaction_read_only(self):
+        self.lock("reader", "shared", self.name + "/new")
+        self.enter("reader")
+        self.expect("ok", "sql", "SET TRANSACTION READ ONLY")
+        self.expect("ok", "return")
+
     def test_a_commit_that_fails_leaves_the_connection_usable(self):
         self.enter()
         self.expect("ok", "sql", "CREATE TABLE once (id int UNIQUE INITIALLY DEFERRED)")
