@@ -33,6 +33,13 @@ func pgConnOf(tx any) pgConn {
 	return result
 }
 
+// isTraced reports whether the connection under tx has a tracer, which would miss the statements of a batch.
+func isTraced(tx any) bool {
+	conn := resultOr(reflect.ValueOf(tx).MethodByName("Conn"), tx)
+	config := resultOr(reflect.ValueOf(conn).MethodByName("Config"), nil)
+	return field(reflect.ValueOf(config), "Tracer").IsValid()
+}
+
 // executeTogether sends the statements as separate messages in one round trip. PostgreSQL skips the rest after an error.
 func executeTogether(ctx context.Context, conn pgConn, statements ...string) error {
 	execBatch := reflect.ValueOf(conn).MethodByName("ExecBatch")

@@ -74,7 +74,10 @@ func FencedPgx[Tx PgxTx](ctx context.Context, db PgxDB[Tx], lock Grant, work fun
 }
 
 func (f *fence) usePgx(ctx context.Context, tx PgxTx) error {
-	f.execute, f.store, f.pgConn = pgxExecutor(tx), postgresqlStore, pgConnOf(tx)
+	f.execute, f.store = pgxExecutor(tx), postgresqlStore
+	if conn := pgConnOf(tx); conn != nil && !isTraced(tx) {
+		f.pgConn = conn
+	}
 	switch level := f.transaction.Isolation; {
 	case f.execute == nil:
 		return invalidArgument("db", fmt.Sprintf("db began a transaction of type %T, which lacks pgx.Tx's Exec method", tx))

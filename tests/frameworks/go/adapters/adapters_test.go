@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"strings"
 	"testing"
 
 	fencelock "github.com/fencelock/fencelock/clients/go"
@@ -99,6 +100,26 @@ func TestFencedPgxUsesTheBeginOfAWrapper(t *testing.T) {
 		t.Error(settings)
 	}
 	expect(t, "LOST", fencelock.FencedPgx(ctx, tenantPool{pool}, grant{t, 1}, noWork))
+}
+
+type tracer struct{ strings.Builder }
+
+func (t *tracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, query pgx.TraceQueryStartData) context.Context {
+	t.WriteString(query.SQL)
+	return ctx
+}
+
+func (*tracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func TestATracerSeesTheClaim(t *testing.T) {
+	config, trace := must(pgxpool.ParseConfig("")), &tracer{}
+	config.ConnConfig.Tracer = trace
+	traced := must(pgxpool.NewWithConfig(ctx, config))
+	defer traced.Close()
+	expect(t, "", fencelock.FencedPgx(ctx, traced, grant{t, 1}, noWork))
+	if !strings.Contains(trace.String(), "fencelock.claim(") {
+		t.Error(trace.String())
+	}
 }
 
 // hiddenConnector hides the driver, as a tracing wrapper does.
