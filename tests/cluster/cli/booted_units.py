@@ -158,6 +158,7 @@ class PackageUpgrade(Case):
         start = f"/usr/bin/fencelockd --config {CONFIG}"
         for lines in (["EnvironmentFile=/etc/default/fencelockd"],
                       ["EnvironmentFile=/etc/default/%N", "RestartForceExitStatus=1"],
+                      ["EnvironmentFile=/etc/default/fencelockd", "ExitType=cgroup"],
                       ["ExecStart=", f"ExecStart={start} \\", "  --trusted-network"],
                       ["ExecStart=", f"ExecStart=/bin/sh -c 'exec {start} --trusted-network'"],
                       ["LoadCredential=more:/root/trusted.conf", "ExecStart=", f"ExecStart={start} --config %d/more"],
