@@ -3,7 +3,9 @@
 services:
   fencelock:
     build: .
-    command: --node-id 1 --peer 1=localhost:3363 --bootstrap --trusted-network
+    command: --node-id 1 --peer 1=localhost:3363 --bootstrap
+    environment:
+      FENCELOCK_TRUSTED_NETWORK: "yes"
     stop_grace_period: 30s # in a cluster, a node takes up to 20 s to hand its clients over
     ports: # only on the loopback address, because this node lets every client do everything
       - "127.0.0.1:3362:3362"

@@ -1,4 +1,5 @@
 """The throw-away node of the container page and of compose.yaml outranks its earlier runs."""
+import os
 import pathlib
 import re
 import shlex
@@ -7,7 +8,7 @@ import unittest
 
 import yaml
 
-from rig import ROOT, Daemon, free_ports, tool
+from rig import DAEMON, ROOT, Daemon, free_ports, run, tool
 
 SERVICE = yaml.safe_load(pathlib.Path(ROOT, "compose.yaml").read_text())["services"]["fencelock"]
 
@@ -29,6 +30,13 @@ class ContainerNode(unittest.TestCase):
         (of_page,) = re.findall(r"--node-id 1 .*", pathlib.Path(ROOT, "docs/operations/containers.md").read_text())
         self.assertEqual(of_page, SERVICE["command"])
         self.assertLess(first_token(of_page), first_token(of_page))
+
+    def test_the_variable_lets_it_listen_on_the_containers_network(self):
+        ((name, value),) = SERVICE["environment"].items()
+        self.assertIn(f"-e {name}={value}", pathlib.Path(ROOT, "docs/operations/containers.md").read_text())
+        check = DAEMON, *shlex.split(SERVICE["command"]), "--dir", "data", "--listen", "*:3362", "--check-config"
+        run(*check, code=64)
+        run(*check, env=os.environ | {name: value})
 
     def test_the_engine_waits_for_a_hand_over(self):
         self.assertEqual(SERVICE["stop_grace_period"], "30s")
