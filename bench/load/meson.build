@@ -5,6 +5,8 @@ bench_programs = [
         build_by_default: false),
     executable('idle', 'idle.c',
         dependencies: [fencelock_dep, base_dep, threads],
+        # Lets LD_LIBRARY_PATH choose a release's library. Not every linker does that by default.
+        link_args: cc.get_supported_link_arguments('-Wl,--enable-new-dtags'),
         build_by_default: false),
     executable('storm', 'storm.c',
         dependencies: [fencelock_dep, base_dep, threads],

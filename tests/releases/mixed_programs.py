@@ -107,7 +107,10 @@ class Mixed(unittest.TestCase):
         go = self.scratch() / "go"
         subprocess.run([go_build_script(old.parent, self.scratch()), BUILD / "clients/go/package", go], check=True)
         paths = "tests/clients/python-installed", "tests/clients/node/node-installed", "clients/java/package"
-        self.run_users(old, {"LD_LIBRARY_PATH": BUILD / "src/client"},
+        library = {"LD_LIBRARY_PATH": BUILD / "src/client"}
+        loaded = subprocess.check_output(["ldd", old / "examples/leader"], env=os.environ | library, text=True)
+        self.assertIn(f"{BUILD}/src/client/libfencelock.so", loaded)
+        self.run_users(old, library,
                        [(old / "tests/clients/go-installed", go), *((old / path, BUILD / path) for path in paths)])
 
     def check_tool(self, tool, node):
