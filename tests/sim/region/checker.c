@@ -373,7 +373,10 @@ void checker_replaced(struct checker *j, struct truth *cluster, fl_token floor)
     timeline_tell(j->time, "the cluster %016llx is replaced; new tokens are above %llu",
                   (unsigned long long)cluster->instance, (unsigned long long)floor);
     cluster->ceiling = floor != 0 ? floor : 1;
-    check_ceiling(j, cluster, fl_machine_token(cluster->machine));
+    /* A successor drops out of the table unused if an old coordinator, which still ran, has entered
+     * it. Its counter then starts above the real table's floor, but it has granted nothing. */
+    if (has_names || (j->false_statements & OLD_IS_GONE) == 0)
+        check_ceiling(j, cluster, fl_machine_token(cluster->machine));
     for (struct checker_name *name = j->names; name != j->names + CHECKER_NAMES_MAX; name++) {
         for (size_t i = name->n_holders; i-- > 0;)
             if (name->holders[i].cluster == cluster)

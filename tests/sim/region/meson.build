@@ -63,6 +63,8 @@ endforeach
 test('fencelock_sim_early_wake', fencelock_sim, args: ['1798685149281', '--plot', 'placement', '--quiet'], suite: 'sim', timeout: 120)
 # A replaced cluster still runs, and the operator replaces the lost coordinator with the help of that cluster's table.
 test('fencelock_sim_returned', fencelock_sim, args: ['1799078013039', '--plot', 'placement', '--quiet'], suite: 'sim', timeout: 120)
+# The same, but the real coordinator's table wins, and drops a successor that has granted nothing.
+test('fencelock_sim_dropped', fencelock_sim, args: ['1799425753185', '--plot', 'placement', '--quiet'], suite: 'sim', timeout: 120)
 # A list is sealed while the cluster has no leader, and the session's next list is on another server.
 test('fencelock_sim_kept_seal', fencelock_sim, args: ['1798794212128', '--plot', 'fast', '--quiet'], suite: 'sim', timeout: 120)
 # The same, and calls that the outage undoes leave their notes in the sealed list.
