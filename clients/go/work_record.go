@@ -47,6 +47,23 @@ type workRecord struct {
 	openFences atomic.Int32
 }
 
+// workContext is the context of a lock's work, which may stop early and return nil once Err has returned an error.
+type workContext struct {
+	context.Context
+	caller context.Context
+	record *workRecord
+}
+
+func (c *workContext) Err() error {
+	err := c.Context.Err()
+	// An open fence reports a loss itself, and its driver may ask even though the commit succeeds.
+	if err != nil && c.record.openFences.Load() == 0 {
+		c.record.isInDoubt.Store(true)
+		_ = c.caller.Err() // The error may come from an outer lock, whose work stops too.
+	}
+	return err
+}
+
 // recorded is a Grant that has a workRecord. It is satisfied by *Lock, and by types that embed one.
 type recorded interface {
 	workRecord() *workRecord
