@@ -35,6 +35,8 @@ class WorkRecord {
   invalidAnswers = 0;
   /** How many of those answers were followed by a successful extend(), which shows that the work has continued. */
   #settledAnswers = 0;
+  /** Whether the latest isValid() that asked for some time was false. */
+  lacksTime = false;
   /**
    * The error of a claim that was not awaited. The lock's block fails with it, even if the process ignores unhandled
    * rejections.

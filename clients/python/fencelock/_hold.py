@@ -21,6 +21,9 @@ from ._schedulers import Job
 from ._values import LostCause, Member, decode, lost_cause
 from ._waiting import Steps, may_block, running_loop
 
+_LACKS_TIME = ("the work may have stopped early, because its last is_valid() found less time than it needs. Ask for less "
+               "than half the TTL, or compare lock.remaining if stopping is no error")
+
 
 class Hold(Query):
     """One request for a lock and, once granted, the held lock. `result` is the C library's lock object.
@@ -55,6 +58,7 @@ class Hold(Query):
         self.has_finished = False  # Whether the `with` block has ended without an exception.
         self._has_refused = False  # Whether LockLost was raised in the work, which may have caught it and continued.
         self.may_have_stopped = False  # Whether the work got another reason to stop early, as from is_valid().
+        self.lacks_time = False  # Whether the latest is_valid() that asked for some time was false.
         self.unused_fence = ""  # The mistake, if the work has dropped a fence without running it.
         # The fenced transactions that are still open, and can therefore still commit.
         self.open_fences: Set[object] = set()
@@ -117,15 +121,15 @@ class Hold(Query):
         cause = self.cause
         is_eager = cause is None and may_block()
         call = self._start_release(is_eager, is_awaited=not blocks and cause is None)
-        if is_eager and call.is_set and call.info.code == 0:
-            return
+        is_released = is_eager and call.is_set and call.info.code == 0
         # Wait for the answer only if the cluster may still hold a name for us. After other losses, waiting would not
         # free a name sooner.
-        if cause is None or cause.name == "no_progress" or self._outlasts_loss:
+        if not is_released and (cause is None or cause.name == "no_progress" or self._outlasts_loss):
             yield call
-        if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
+        is_lost = cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost)
+        if is_lost or self.lacks_time:
             is_whole = self.has_finished and not (self.open_fences or self._has_refused or self.may_have_stopped)
-            lost = self.lost(cause, otherwise="the lock was lost before its release")
+            lost = self.lost(cause, otherwise="the lock was lost before its release" if is_lost else _LACKS_TIME)
             if is_whole and self.commit == "committed":
                 raise LostAfterCommit(f"{lost}, but the fenced work is committed: do not repeat it", cause=lost.cause)
             if self.has_finished:  # The work ran to its end, so it may have written without a fence.

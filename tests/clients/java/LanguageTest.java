@@ -171,6 +171,27 @@ public class LanguageTest {
     }
 
     @Test
+    public void workThatStopsForLackOfTimeHasNotFinished() throws Exception {
+        Duration day = Duration.ofDays(1);
+        Lock lock = client.acquire("margin", ZERO);
+        assertEquals(List.of(false, true), List.of(lock.isValid(day), lock.isValid(ZERO)));
+        assertTrue(assertThrows(LockLost.class, lock::close).getMessage().contains("may have stopped early"));
+        assertThrows(LockLost.class, () -> client.acquire("margin", ZERO).runAndClose(held -> held.isValid(day)));
+        assertEquals(List.of(), client.describe("margin").holders());
+    }
+
+    @Test
+    public void workMayFindEnoughTimeLaterOrUseUpItsLease() throws Exception {
+        Duration day = Duration.ofDays(1);
+        try (Lock lock = client.acquire("later", ZERO)) {
+            assertEquals(List.of(false, true), List.of(lock.isValid(day), lock.isValid(Duration.ofMillis(1))));
+        }
+        try (Lock lease = client.acquire("used up", ZERO, new LockOptions().lease(Duration.ofHours(1)))) {
+            assertFalse(lease.isValid(day));
+        }
+    }
+
+    @Test
     public void aLossDoesNotHideTheErrorOfTheWork() {
         var own = assertThrows(ArithmeticException.class, () -> {
             try (Lock lock = client.acquire("failing", ZERO)) {

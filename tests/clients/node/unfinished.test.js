@@ -42,6 +42,22 @@ test("work that extends a lease which is too short has finished", () =>
 test("an extension does not settle an answer that comes after its start", () =>
   assert.rejects(underLease("overlapping", (lock) => Promise.all([lock.extend(HOUR), lock.isValid(2 * HOUR)])), UNFINISHED));
 
+test("work that stops for lack of time has not finished, even if its lock lasts", async () => {
+  await assert.rejects(client.withLock("margin", (lock) => {
+    commit(lock);
+    assert.deepEqual([lock.isValid(HOUR), lock.isValid()], [false, true]);
+  }), UNFINISHED);
+  const lock = await client.acquire("margin", { wait: 60000 });
+  assert.equal(lock.isValid(HOUR), false);
+  await assert.rejects(lock.release(), /may have stopped early/);
+  assert.deepEqual((await client.describe("margin")).holders, []);
+});
+
+test("work may find enough time later, or use up its lease", async () => {
+  assert.equal(await client.withLock("later", (lock) => lock.isValid(HOUR) || lock.isValid(1)), true);
+  assert.equal(await client.withLock("used up", { lease: HOUR }, (lock) => lock.isValid(2 * HOUR)), false);
+});
+
 test("`await using` cannot know that its block has finished", async () => {
   const lock = await client.acquire("disposed");
   commit(lock);

@@ -284,7 +284,7 @@ class Values(Case):
         minute = timedelta(minutes=1)
         with fencelock.Client([self.node.endpoints] * 2, ttl=10 * minute, timeout="60") as client:
             with client.lock(self.name, wait=minute, max_hold=minute) as lock:
-                self.assertEqual((lock.is_valid(minute), lock.is_valid(10 * minute)), (True, False))
+                self.assertEqual((lock.is_valid(10 * minute), lock.is_valid(minute)), (False, True))
 
     def test_wrong_arguments_are_named(self):
         def acquire(name="a", **options):

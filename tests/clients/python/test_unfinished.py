@@ -51,10 +51,22 @@ class EarlyStops(Fenced):
             self.assertFalse(lock.is_valid(3600))
             self.lose(lock)
 
-    def test_without_a_loss_that_answer_causes_no_error(self):
-        with self.client.lock(self.name) as lock:
+    def test_it_gets_lock_lost_even_if_the_lock_lasts_until_its_release(self):
+        with self.cut_short(), self.client.lock(self.name) as lock:
             self.commit(lock)
-            self.assertFalse(lock.is_valid(3600))
+            self.assertEqual((lock.is_valid(36000), lock.is_valid()), (False, True))
+        lock = self.client.lock(self.name, wait=PATIENCE).acquire()
+        self.assertFalse(lock.is_valid(36000))
+        self.assertRaisesRegex(fencelock.LockLost, "may have stopped early", lock.release)
+        self.assertEqual(self.tokens(), [])
+
+    def test_work_that_found_enough_time_later_gets_no_error(self):
+        with self.client.lock(self.name) as lock:
+            self.assertEqual((lock.is_valid(36000), lock.is_valid(0.001)), (False, True))
+
+    def test_work_may_use_up_its_lease(self):
+        with self.client.lock(self.name, lease=600) as lease:
+            self.assertFalse(lease.is_valid(3600))
 
     def test_work_that_asks_in_order_to_extend_its_lease_has_finished(self):
         with self.assertRaises(fencelock.LostAfterCommit), self.client.lock(self.name, lease=600) as lease:

@@ -142,14 +142,16 @@ public final class Lock implements AutoCloseable {
     }
 
     /**
-     * Whether the lease lasts for longer than {@code need}. Sends nothing. After false, your work may have stopped early, so
-     * its block never ends with {@link LostAfterCommit}, unless you then extend the lease.
+     * Whether the lease lasts for longer than {@code need}. Sends nothing. If the last answer is false, your work may have
+     * stopped early, so the release throws LockLost. For a lease, it does so only after a loss, and not after an extension.
      */
     public boolean isValid(Duration need) {
-        if (lastsFor(need))
-            return true;
-        record.mayHaveStopped = true;
-        return false;
+        boolean lasts = lastsFor(need);
+        if (!lasts)
+            record.mayHaveStopped = true;
+        if (!need.isZero() && leaseId.isEmpty() && !isClosed.get())
+            record.lacksTime = !lasts;
+        return lasts;
     }
 
     private boolean lastsFor(Duration need) {
@@ -330,6 +332,9 @@ public final class Lock implements AutoCloseable {
             throw record.atRelease(lost);
         if (loss != null && !request.isCleanup(loss))
             throw record.atRelease(lost(loss));
+        if (loss == null && record.lacksTime)
+            throw record.atRelease(new LockLost(name() + ": the work may have stopped early, because its last isValid() found "
+                + "less time than it needs. Ask for less than half the TTL, or compare remaining() if stopping is no error"));
     }
 
     private LockLost lost(Loss loss) {

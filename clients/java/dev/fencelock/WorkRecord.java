@@ -17,6 +17,8 @@ final class WorkRecord {
     volatile boolean isInDoubt;
     /** Whether isValid() has returned false since the last extension, so that the work may have stopped early. */
     volatile boolean mayHaveStopped;
+    /** Whether the latest isValid() that asked for some time was false. */
+    volatile boolean lacksTime;
     /** Whether the work of a block has returned. A plain close() cannot know that, because it also runs after an error. */
     volatile boolean hasReturned;
     /** The number of fenced transactions that are open, and can therefore still commit. */
