@@ -12,12 +12,27 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /** A queue of events from the cluster. Create one with {@link Client#watch} or {@link Client#observe}. */
 public final class Watch<T> implements AutoCloseable {
+    /** Wraps {@link Condition#awaitNanos}, so that a ForkJoinPool can add a worker while the thread waits. */
+    private record ManagedWait(Condition condition, long nanos) implements ForkJoinPool.ManagedBlocker {
+        @Override
+        public boolean block() throws InterruptedException {
+            condition.awaitNanos(nanos);
+            return true;
+        }
+
+        @Override
+        public boolean isReleasable() {
+            return false;
+        }
+    }
+
     /** When this many events are unread, the watch stops reading from the server until the reader catches up. */
     private static final int BACKLOG_MAX = 1000;
     private static final Map<Long, Watch<WatchEvent>> watches = new ConcurrentHashMap<>();
@@ -67,8 +82,9 @@ public final class Watch<T> implements AutoCloseable {
         long nanos = TimeUnit.NANOSECONDS.convert(required(wait, "wait"));
         guard.lockInterruptibly();
         try {
-            while (backlog.isEmpty() && !call.isDone() && nanos > 0)
-                nanos = ManagedWait.await(changed, nanos);
+            long start = System.nanoTime();
+            for (long left = nanos; backlog.isEmpty() && !call.isDone() && left > 0; left = nanos - (System.nanoTime() - start))
+                ForkJoinPool.managedBlock(new ManagedWait(changed, left));
             if (backlog.isEmpty() && call.isDone())
                 call.result(); // This throws the error with which the watch ended.
             if (backlog.size() == BACKLOG_MAX)
