@@ -59,7 +59,7 @@ final class Listeners {
         }
 
         private synchronized void runNext() {
-            running.set(this);
+            runsListeners.set(true);
             Runnable listener = pending.poll();
             if (listener != null)
                 listener.run();
@@ -72,9 +72,9 @@ final class Listeners {
 
     private final ThreadPoolExecutor executor = new ThreadPoolExecutor(1, 1, 0, TimeUnit.SECONDS,
         new LinkedBlockingQueue<>(), daemonThreads("fencelock-listeners"), new ThreadPoolExecutor.DiscardPolicy());
-    private final ThreadLocal<Sequence> running = new ThreadLocal<>();
+    private final ThreadLocal<Boolean> runsListeners = ThreadLocal.withInitial(() -> false);
     private volatile long lastStart = System.nanoTime();
-    private volatile Sequence closer;
+    private volatile boolean haveClosed;
 
     static ThreadFactory daemonThreads(String name) {
         return task -> {
@@ -132,16 +132,16 @@ final class Listeners {
     }
 
     boolean isCaller() {
-        return running.get() != null;
+        return runsListeners.get();
     }
 
     void beginClose() {
-        closer = running.get();
+        haveClosed = isCaller();
     }
 
     /** Returns whether the client was closed from inside a listener. */
     boolean haveClosed() {
-        return closer != null;
+        return haveClosed;
     }
 
     void endClose() {
