@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/url"
 	"regexp"
-	"strconv"
 	"strings"
 )
 
@@ -34,23 +33,17 @@ var retryableStates = map[string]bool{
 
 // retryableMessages has the beginnings of the messages of retryable errors. It serves errors that have no SQLState
 // method.
-var retryableMessages = append(mysqlMessages(
-	1020, 1213, // a row has changed since the snapshot, or a deadlock occurred
-	1180, 3101, // Galera or Group Replication has refused the commit
-	32001, 32007, // the fence has refused a stale token or an outdated snapshot
-	1047, 1792, 1836, // a Galera node is not ready, or the transaction or server is read-only
-	1040, 1042, 1043, 1184, 1251, // the server has refused a new connection
-	1053, 1080, 1927, 4031, // the connection was ended by a shutdown, KILL or wait_timeout
-	1152, 1153, 1154, 1155, 1156, 1157, 1158, 1159, 1160, 1161, // the server has aborted the connection
-	2002, 2003, 2006, 2013, 2055, // the driver or a proxy cannot reach the server
-), "conn closed", "invalid connection") // pgx and go-sql-driver/mysql report a lost connection with these texts
-
-func mysqlMessages(numbers ...int) []string {
-	var messages []string
-	for _, number := range numbers {
-		messages = append(messages, "Error "+strconv.Itoa(number))
-	}
-	return messages
+var retryableMessages = []string{
+	"Error 1020", "Error 1213", // a row has changed since the snapshot, or a deadlock occurred
+	"Error 1180", "Error 3101", // Galera or Group Replication has refused the commit
+	"Error 32001", "Error 32007", // the fence has refused a stale token or an outdated snapshot
+	"Error 1047", "Error 1792", "Error 1836", // a Galera node is not ready, or the transaction or server is read-only
+	"Error 1040", "Error 1042", "Error 1043", "Error 1184", "Error 1251", // the server has refused a new connection
+	"Error 1053", "Error 1080", "Error 1927", "Error 4031", // the connection was ended by a shutdown, KILL or wait_timeout
+	"Error 1152", "Error 1153", "Error 1154", "Error 1155", "Error 1156", // the server has aborted the connection
+	"Error 1157", "Error 1158", "Error 1159", "Error 1160", "Error 1161",
+	"Error 2002", "Error 2003", "Error 2006", "Error 2013", "Error 2055", // the driver or a proxy cannot reach the server
+	"conn closed", "invalid connection", // pgx and go-sql-driver/mysql report a lost connection with these texts
 }
 
 // readOnlyServer matches the messages that say that the server is not the primary. These errors have no code, or a code
