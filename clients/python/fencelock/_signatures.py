@@ -4,10 +4,10 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
-from typing import TYPE_CHECKING, Any, Callable, Coroutine, Iterable, Protocol, TypeVar, Union, cast
+from typing import TYPE_CHECKING, Any, Callable, Iterable, Protocol, TypeVar, Union, cast
 
 from ._values import Member
-from ._waiting import Steps, T, run, run_async
+from ._waiting import Steps, T, run
 
 R = TypeVar("R", covariant=True)
 F = TypeVar("F", bound=Callable[..., Any])
@@ -29,17 +29,6 @@ def blocking(operation: Callable[P, Steps[T]]) -> Callable[P, T]:
 def steps_of(method: Callable[P, T]) -> Callable[P, Steps[T]]:
     """Returns the generator function that a @blocking method wraps."""
     return cast("Callable[P, Steps[T]]", cast(Any, method).__wrapped__)
-
-
-def awaiting(method: Callable[P, T]) -> Callable[P, Coroutine[Any, Any, T]]:
-    """Returns the asyncio version of a @blocking method.
-
-    Assign it to a different name. If it overrides the method, pyright still uses the type of the blocking method.
-    """
-    async def twin(*args: P.args, **kwargs: P.kwargs) -> T:
-        return await run_async(steps_of(method)(*args, **kwargs))
-
-    return functools.wraps(method)(twin)
 
 
 def parameters_of(_: Callable[P, object]) -> Callable[[Callable[..., R]], Callable[P, R]]:
