@@ -1,12 +1,14 @@
 "use strict";
 // Implements Client.lead(), which repeatedly waits for an ordinary lock and runs the work under it.
 /** @import { Session } from "./session" */
+/** @import { WorkRecord } from "./work-record" */
 const { setTimeout: sleep } = require("node:timers/promises");
 const { inspect, types } = require("node:util");
 const check = require("./arguments");
 const { FencelockError, InvalidArgument, LockLost, LostAfterCommit, PermissionDenied, Unavailable } = require("./errors");
 const { Lock, runUnderLock } = require("./lock");
 const { warn } = require("./notices");
+const { recordOf } = require("./work-record");
 
 /** @typedef {{hasBegun?: boolean, lockError?: FencelockError, workError?: any}} Term */
 
@@ -61,7 +63,10 @@ async function runTerm(session, name, options, work) {
     await runUnderLock(() => Lock.acquire(session, name, { ...options, wait: Infinity }), (/** @type {any} */ lock) => {
       if (session.closing) return undefined; // Other work has closed the client since the grant.
       term.hasBegun = true;
-      return runWork(lock, work, options.signal).catch((error) => { term.workError = error; });
+      return runWork(lock, work, options.signal).catch((error) => {
+        term.workError = error;
+        /** @type {WorkRecord} */ (recordOf.get(lock)).lacksTime = false; // Only a real loss excuses this error.
+      });
     });
   } catch (error) {
     if (error instanceof FencelockError && !FINAL_CODES.includes(error.code)) term.lockError = error;

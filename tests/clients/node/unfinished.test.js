@@ -58,6 +58,15 @@ test("work may find enough time later, or use up its lease", async () => {
   assert.equal(await client.withLock("used up", { lease: HOUR }, (lock) => lock.isValid(2 * HOUR)), false);
 });
 
+test("a lack of time excuses no error of a leader's work", async () => {
+  const stopper = new AbortController();
+  let terms = 0;
+  await assert.rejects(client.lead("short leader", { signal: stopper.signal }, (lock) => {
+    if (++terms > 1) stopper.abort();
+    if (!lock.isValid(HOUR)) throw new RangeError();
+  }), RangeError);
+});
+
 test("`await using` cannot know that its block has finished", async () => {
   const lock = await client.acquire("disposed");
   commit(lock);

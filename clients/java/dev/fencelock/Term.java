@@ -95,6 +95,7 @@ final class Term {
                     work.run(held);
                 } catch (Throwable error) {
                     workError = error;
+                    held.record.lacksTime = false; // Only a real loss excuses this error.
                 }
             });
         } catch (FencelockException error) {
