@@ -94,6 +94,16 @@ public class BlockTest {
     }
 
     @Test
+    public void aBlockReportsALossAfterAListenerHasClosedItsLock() throws Exception {
+        Lock lock = client.acquire("closed by a listener", ZERO);
+        var closed = lock.whenLost().thenRun(lock::close);
+        assertThrows(LockLost.class, () -> lock.runAndClose(held -> {
+            lose(held);
+            assertEquals(LockLost.class, failureOf(closed).getClass());
+        }));
+    }
+
+    @Test
     public void aLostLockRunsNoBlock() throws Exception {
         Lock promised = lose(client.acquireAsync("lost", ZERO, new LockOptions()).get());
         assertThrows(LockLost.class, () -> promised.runAndClose(lock -> fail("the work has run")));

@@ -55,7 +55,9 @@ final class Block implements AutoCloseable {
 
     @Override
     public void close() {
-        if (!isOutlasted)
-            lock.close();
+        if (isOutlasted)
+            return;
+        lock.close();
+        lock.reportLoss(); // A listener may have closed the lock already, and only that call has reported the loss.
     }
 }

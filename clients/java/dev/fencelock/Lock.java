@@ -330,11 +330,17 @@ public final class Lock implements AutoCloseable {
         free();
         if (loss == null && failure instanceof LockLost lost)
             throw record.atRelease(lost);
-        if (loss != null && !request.isCleanup(loss))
-            throw record.atRelease(lost(loss));
+        reportLoss();
         if (loss == null && record.lacksTime)
             throw record.atRelease(new LockLost(name() + ": the work may have stopped early, because its last isValid() found "
                 + "less time than it needs. Ask for less than half the TTL, or compare remaining() if stopping is no error"));
+    }
+
+    /** Throws if the lock was lost before its release. */
+    void reportLoss() {
+        Loss loss = request.loss.get();
+        if (loss != null && !request.isCleanup(loss))
+            throw record.atRelease(lost(loss));
     }
 
     private LockLost lost(Loss loss) {
