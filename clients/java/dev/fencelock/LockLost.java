@@ -7,6 +7,7 @@ import java.util.Optional;
 public final class LockLost extends FencelockException {
     private Loss loss;
     private Commit commit = Commit.UNKNOWN;
+    boolean mayHaveStopped;
 
     LockLost(ErrorInfo error) {
         super(error);
@@ -44,6 +45,11 @@ public final class LockLost extends FencelockException {
                 all = Commit.COMMITTED;
         }
         return all;
+    }
+
+    /** For an exception from a release: whether the work had read that its lock was not valid, and may have stopped early. */
+    public boolean mayHaveStopped() {
+        return mayHaveStopped;
     }
 
     /** Sets {@link #commit}, and returns this exception. */

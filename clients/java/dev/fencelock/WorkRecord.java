@@ -64,6 +64,7 @@ final class WorkRecord {
      * NOT_COMMITTED, because the work may have written without a fence.
      */
     FencelockException atRelease(LockLost lost) {
+        lost.mayHaveStopped = mayHaveStopped;
         if (openFences.get() > 0 || isInDoubt || mayHaveStopped)
             return lost.withCommit(commit());
         if (commit() != Commit.COMMITTED)

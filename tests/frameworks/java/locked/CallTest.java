@@ -108,6 +108,12 @@ public class CallTest extends WithEachOrm {
     }
 
     @Test
+    public void aMethodThatMayHaveStoppedEarlyHasNotFinished() {
+        assertThrows(LockLost.class, () -> bank.debitAnd(7, () -> LockedMethods.currentLock().isValid(Duration.ofDays(1))));
+        assertDebits(1, 0);
+    }
+
+    @Test
     public void anUnfinishedResultRollsBackWhateverTheRules() {
         for (Object result : List.of(Stream.of(1), new CompletableFuture<>()))
             assertThrows(InvalidArgument.class, () -> bank.debitWithRules(7, () -> result));

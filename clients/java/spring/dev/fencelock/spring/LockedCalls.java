@@ -5,6 +5,7 @@ import dev.fencelock.Fence;
 import dev.fencelock.FenceException;
 import dev.fencelock.InvalidArgument;
 import dev.fencelock.Lock;
+import dev.fencelock.LockLost;
 import dev.fencelock.Member;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
@@ -138,7 +139,7 @@ final class LockedCalls {
         try {
             acquire(method, names).runAndClose(lock -> result.add(proceedAs(new Call(lock, false), invocation)));
         } catch (RuntimeException error) {
-            if (result.isEmpty())
+            if (result.isEmpty() || error instanceof LockLost lost && lost.mayHaveStopped())
                 throw error;
             // Only the release has failed. An exception would make a retrying caller repeat the committed work.
             LockedMethods.LOGGER.log(System.Logger.Level.WARNING, LockedMethod.titleOf(method.method()) + " has finished its fenced "
