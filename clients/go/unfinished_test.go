@@ -50,6 +50,17 @@ func TestOuterWorkStopsWithItsInnerWork(t *testing.T) {
 	}))
 }
 
+func TestTheLossOfAnOuterLockKeepsWhatInnerWorkHasCommitted(t *testing.T) {
+	client, outer := newGrant(t)
+	expectUnfinished(t, outer.run(context.Background(), func(ctx context.Context, _ *Lock) error {
+		return client.WithLock(ctx, t.Name()+"/inner", func(_ context.Context, inner *Lock) error {
+			inner.record.note(Committed)
+			outer.lose(overdue)
+			return outer.cause // as context.Cause returns it
+		})
+	}))
+}
+
 func TestWorkHasFinishedIfOnlyItsDriverHasAsked(t *testing.T) {
 	err := afterALoss(t, func(ctx context.Context, lock *Lock) {
 		lock.record.openFences.Add(1)

@@ -134,7 +134,7 @@ func (r *workRecord) atEnd(caller context.Context, loss *LockLost, work error) e
 	}
 	if errors.As(work, new(*LostAfterCommit)) {
 		commit = Committed
-	} else if inner := (*LockLost)(nil); errors.As(work, &inner) && inner != loss {
+	} else if inner := (*LockLost)(nil); errors.As(work, &inner) && (inner != loss || inner.Commit() == Committed) {
 		commit = weightier(commit, inner.Commit())
 	}
 	loss = loss.with(loss.Loss(), commit, caller.Err() != context.Canceled)

@@ -132,7 +132,9 @@ class WorkRecord {
     const isWhole = this.hasFinished && !this.#isInDoubt && this.invalidAnswers === this.#settledAnswers;
     if (isWhole && this.#openFences.size === 0 && this.commit === "committed")
       return new LostAfterCommit(`${lost.message}, but the fenced work is committed: do not repeat it`, { loss: lost.loss });
-    lost.commit = weightier(this.commit, this.hasFinished ? "unknown" : "not_committed");
+    // The first error is up to date, and may also carry what an inner block has committed.
+    const commit = lost === this.lost ? weightier(lost.commit, this.commit) : this.commit;
+    lost.commit = weightier(commit, this.hasFinished ? "unknown" : "not_committed");
     return lost;
   }
 }

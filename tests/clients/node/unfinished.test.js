@@ -67,6 +67,13 @@ test("a lack of time excuses no error of a leader's work", async () => {
   }), RangeError);
 });
 
+test("the loss of an outer lock keeps what an inner block has committed", () =>
+  assert.rejects(client.withLock("outer", (outer) => client.withLock("inner", async (inner) => {
+    commit(inner);
+    await lose(outer);
+    outer.check();
+  })), UNFINISHED));
+
 test("`await using` cannot know that its block has finished", async () => {
   const lock = await client.acquire("disposed");
   commit(lock);
