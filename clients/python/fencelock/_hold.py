@@ -21,7 +21,7 @@ from ._schedulers import Job
 from ._values import LostCause, Member, decode, lost_cause
 from ._waiting import Steps, may_block, running_loop
 
-_LACKS_TIME = ("the work may have stopped early, because its last is_valid() found less time than it needs. Ask for less "
+_LACKS_TIME = ("the work may have stopped early, because its last is_valid(need) found too little time. Ask for less "
                "than half the TTL, or compare lock.remaining if stopping is no error")
 
 

@@ -142,8 +142,8 @@ public final class Lock implements AutoCloseable {
     }
 
     /**
-     * Whether the lease lasts for longer than {@code need}. Sends nothing. If the last answer is false, your work may have
-     * stopped early, so the release throws LockLost. For a lease, it does so only after a loss, and not after an extension.
+     * Whether the lease lasts for longer than {@code need}. Sends nothing. If the last call with a need above zero was false,
+     * the release throws LockLost. For a lease, it does so only after a loss, and not after an extension.
      */
     public boolean isValid(Duration need) {
         boolean lasts = lastsFor(need);
@@ -332,8 +332,8 @@ public final class Lock implements AutoCloseable {
             throw record.atRelease(lost);
         reportLoss();
         if (loss == null && record.lacksTime)
-            throw record.atRelease(new LockLost(name() + ": the work may have stopped early, because its last isValid() found "
-                + "less time than it needs. Ask for less than half the TTL, or compare remaining() if stopping is no error"));
+            throw record.atRelease(new LockLost(name() + ": the work may have stopped early, because its last isValid(need) "
+                + "found too little time. Ask for less than half the TTL, or compare remaining() if stopping is no error"));
     }
 
     /** Throws if the lock was lost before its release. */
