@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/fencelock/fencelock/clients/go/internal/fault"
 )
@@ -59,6 +60,27 @@ func TestTheLossOfAnOuterLockKeepsWhatInnerWorkHasCommitted(t *testing.T) {
 			return outer.cause // as context.Cause returns it
 		})
 	}))
+}
+
+func TestWorkThatStopsForLackOfTimeHasNotFinished(t *testing.T) {
+	client, _ := newGrant(t)
+	check := func(needs []time.Duration, options ...LockOption) error {
+		return client.WithLock(context.Background(), t.Name()+"/margin", func(_ context.Context, lock *Lock) error {
+			lock.record.note(Committed)
+			for _, need := range needs {
+				_ = lock.Check(need)
+			}
+			return nil
+		}, options...)
+	}
+	const day = 24 * time.Hour
+	expectUnfinished(t, check([]time.Duration{day, 0}))
+	if err := check([]time.Duration{day, time.Second}); err != nil {
+		t.Errorf("after a later check that has passed: %v", err)
+	}
+	if err := check([]time.Duration{day}, Lease(time.Hour)); err != nil {
+		t.Errorf("under a lease: %v", err)
+	}
 }
 
 func TestWorkHasFinishedIfOnlyItsDriverHasAsked(t *testing.T) {

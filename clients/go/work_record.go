@@ -43,6 +43,7 @@ type workRecord struct {
 	// isInDoubt is true if the work may be incomplete even if it returns nil: it may have ignored a *LockLost, or the
 	// application's transaction may still roll back.
 	isInDoubt atomic.Bool
+	lacksTime atomic.Bool // whether the latest Check that asked for some time has failed
 	// the number of fenced transactions that are open, and can still commit
 	openFences atomic.Int32
 }
