@@ -27,8 +27,8 @@ var (
 //
 // Lead returns when ctx ends, when the client is closed, or when work returns anything other than a lost lock or
 // *Unavailable. It also returns configuration errors: an invalid argument, a missing permission, or a credential or TLS
-// setup that has never worked. work must therefore return the error of [Lock.Check]. If it returns nil instead, an
-// outage can make Lead return.
+// setup that has never worked. If work returns nil after a loss, or after its last [Lock.Check] has found too little
+// time, Lead competes again.
 func (c *Client) Lead(ctx context.Context, name string, work func(context.Context, *Lock) error,
 	options ...LockOption) error {
 	if work == nil {
