@@ -11,6 +11,8 @@
 #define MANY 1000
 
 static struct fl_budget budget;
+/* Of each host of a test. Host 0 has the address 0. */
+static uint32_t addresses[MANY + 3];
 
 static void evict(struct fl_budget_entry *entry, const char *why)
 {
@@ -18,9 +20,34 @@ static void evict(struct fl_budget_entry *entry, const char *why)
     fl_budget_leave(&budget, entry);
 }
 
+static void enter(struct fl_budget_entry *entry, uint32_t address)
+{
+    const struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = address};
+
+    *entry = (struct fl_budget_entry){.evict = evict};
+    assert_int_equal(fl_budget_enter(&budget, entry, 0, (const struct sockaddr *)&from, 0), 0);
+}
+
+/* The budget counts two addresses as one host if their hashes collide, and its key differs in each
+ * run. So choose addresses that it tells apart. */
+static void choose_addresses(void)
+{
+    bool is_taken[FL_BUDGET_HOSTS] = {false};
+    struct fl_budget_entry entry;
+
+    for (uint32_t address = 0, n = 0; n < sizeof addresses / sizeof *addresses; address++) {
+        enter(&entry, address);
+        if (!is_taken[entry.host])
+            addresses[n++] = address;
+        is_taken[entry.host] = true;
+        fl_budget_leave(&budget, &entry);
+    }
+}
+
 static void begin(size_t bytes_max)
 {
     fl_budget_init(&budget);
+    choose_addresses();
     budget.bytes_max = bytes_max;
 }
 
@@ -35,10 +62,7 @@ static void end(struct fl_budget_entry *entries, size_t n)
 
 static void come(struct fl_budget_entry *entry, uint32_t host, size_t bytes, bool is_busy)
 {
-    const struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = host};
-
-    *entry = (struct fl_budget_entry){.evict = evict};
-    assert_int_equal(fl_budget_enter(&budget, entry, 0, (const struct sockaddr *)&from, 0), 0);
+    enter(entry, addresses[host]);
     fl_budget_update(&budget, entry, bytes, is_busy, 0);
 }
 
@@ -115,17 +139,13 @@ TEST(a_flood_closes_its_own_connections)
 TEST(of_equal_connections_those_of_the_largest_host_are_closed)
 {
     static struct fl_budget_entry clients[MANY], flood[10 * MANY], late, fresh;
-    uint32_t host = MANY + 1;
 
     begin(64 * MIB);
     for (unsigned i = 0; i < MANY; i++)
         come(&clients[i], 1 + i, 20 * KIB, true);
     for (unsigned i = 0; i < 10 * MANY; i++)
         come(&flood[i], MANY + 1, 16 * KIB, true);
-    do { /* hosts can share an entry */
-        fl_budget_leave(&budget, &late);
-        come(&late, ++host, 20 * KIB, true);
-    } while (late.host == flood[0].host);
+    come(&late, MANY + 2, 20 * KIB, true);
     assert_int_equal(count(clients, MANY), MANY);
     come(&fresh, MANY + 1, 16 * KIB, false);
     assert_true(fl_budget_has(&late) && fl_budget_has(&fresh));
