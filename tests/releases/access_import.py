@@ -1,4 +1,4 @@
-"""A secured cluster of the last release is upgraded under load, rolled back, upgraded again, and imported."""
+"""A secured cluster of the last release imports its files under load, is upgraded, and is rolled back."""
 import subprocess
 import threading
 import unittest
@@ -41,8 +41,12 @@ class Import(unittest.TestCase):
         stub.CloseSession(session_id=session)
         return reasons
 
-    def gateway(self, program):
-        return self.bed.gateway(*self.production.certs.node_options(1, self.bed.nodes), program=program)
+    def import_files(self):
+        """The upgrade step, with today's CLI and the release's nodes."""
+        wait_for(lambda: self.bed.tool("access", "import", check=False).returncode == 0, "the import")
+        self.bed.options = [option for option in self.bed.options
+                            if not option.startswith(("--rules", "--credentials", "--client-", "--identity-"))]
+        self.bed.options.append("--rules=cluster")
 
     def test_every_lock_secret_right_and_limit_stays(self):
         holders = [self.start_holder(tool, f"payout/{i}") for i, tool in enumerate((self.old.removesuffix("d"), TOOL))]
@@ -54,29 +58,15 @@ class Import(unittest.TestCase):
         self.addCleanup(load.join)
         self.addCleanup(has_ended.set)
 
-        restart(self.bed, 1, DAEMON)
-        wait_for(lambda: "3 of 3" in self.bed.tool("status", check=False).stdout, "three voters")
-        self.assertNotIn("SETTINGS_DIFFER", self.bed.tool("status", "--json", check=False).stdout)
-        self.assertNotEqual(self.bed.tool("access", "import", ids=[1], check=False).returncode, 0)
-        for program in DAEMON, self.old, DAEMON:
-            self.restart_all(program)
-        with self.gateway(self.old):
-            wait_for(lambda: "gateways" in self.bed.tool("access", "import", "--dry-run", check=False).stderr,
-                     "the old gateway to prevent the import")
-        wait_for(lambda: self.bed.tool("access", "import", check=False).returncode == 0, "the import")
+        self.import_files()
         document = self.bed.tool("access", "show").stdout
         self.assertIn("* limit sessions=500 holds=3 waits=10000 acquires=1000 queries=100\n", document)
         self.assertIn("reports limit acquires=50\n", document)
-        with self.gateway(self.old) as gateway:
-            run(TOOL, "run", "payout/old", "--endpoints", gateway.grpc, "--timeout=2s", "--", "true",
-                env=self.production.environment(self.bed, "payments"), code=69)
-
-        self.bed.options = [option for option in self.bed.options
-                            if not option.startswith(("--credentials", "--client-", "--identity-"))]
-        self.bed.options.append("--rules=cluster")
-        self.restart_all(DAEMON)
-        wait_for(lambda: self.bed.tool("status", "--check", check=False).returncode == 0, "a clean status")
-        self.assertEqual(self.what_payments_gets(), expected)
+        for program in DAEMON, self.old:
+            self.restart_all(program)
+            wait_for(lambda: self.bed.tool("status", "--check", check=False).returncode == 0, "a clean status")
+            self.assertEqual(self.bed.tool("access", "show").stdout, document)
+            self.assertEqual(self.what_payments_gets(), expected)
         has_ended.set()
         load.join()
         self.assertEqual({(done.returncode, done.stderr) for done in results if done.returncode != 0}, set())

@@ -3,6 +3,7 @@
 Lets the programs of a release write its stored data (stored.py). Run it once for each release, and commit the result.
 """
 import glob
+import hashlib
 import json
 import os
 import queue
@@ -338,19 +339,75 @@ def run_without_snapshot(commit, programs, directory):
     return facts
 
 
+def secret_line(team, kind="current", more=""):
+    return f"{team} sha256:{hashlib.sha256(stored.secret_of(team, kind).encode()).hexdigest()} {more}\n"
+
+
+def team_lines(team):
+    """A team with each kind of secret and limit."""
+    return (f"{team} acquire,read {team}/\n"
+            f"{team} limit sessions=20 holds=2 waits=30 watches=40 acquires=5000 queries=6000\n"
+            + secret_line(team) + secret_line(team, "expiring", "expires=2099-01-01")
+            + secret_line(team, "expired", "expires=2001-01-01"))
+
+
+def run_with_document(commit, programs, directory):
+    """The node imports its files. The snapshot adds "snapshot-team", and the rest of the log adds "tail-team" and
+    removes a secret."""
+    def tool(*args, **more):
+        variables = bed.environment() | {"FENCELOCK_CREDENTIAL": stored.secret_of("ops")}
+        return stored.run(f"{programs}/fencelock", *args, env=variables, check=True, **more).stdout
+
+    def apply(text):
+        tool("access", "apply", "-", "--replaces=any", input=text)
+        return stored.show_document(bed, f"{programs}/fencelock")
+
+    def snapshots():
+        return glob.glob(f"{stored.data(bed, 1)}/snapshot-*[0-9]")
+
+    with stored.stopped_bed(1) as bed:
+        write_rules(bed, RULES.format(serial=1) + TAIL_RULES + "ops all *\n")
+        with open(f"{bed.dir}/credentials", "a") as file:
+            file.write(secret_line("ops"))
+        bed.programs = {1: f"{programs}/fencelockd"}
+        stored.use_stored_addresses(bed, commit)
+        bed.start(1, "--bootstrap", "--rules", f"{bed.dir}/rules", "--client-sessions=500")
+        stub = bed.lock(1)
+        wait_for(lambda: error_of(stub.ListSessions)[0].name == "OK", "a leader with rules")
+        tool("access", "import")
+        wait_for(snapshots, "the snapshot of the first document")  # for the next minute, no change causes another
+        # A snapshot stores the secrets and limits in parts of 4,096 bytes.
+        many = "".join(f"filler-{i:060} read filler/\nfiller-{i:060} limit holds={i + 1}\n" for i in range(70))
+        kept = tool("access", "show") + many + team_lines("snapshot-team")
+        in_backup = apply(kept + secret_line("snapshot-team", "removed"))
+        first = tell_story(commit, bed.endpoints(), "snapshot/")
+        first.detach()
+        tool("backup", f"{directory}.flb")  # takes a snapshot
+        first.reattach()
+
+        before, text = snapshots(), apply(kept + team_lines("tail-team"))
+        second = tell_story(commit, bed.endpoints(), "tail/")
+        facts = facts_of(commit, stub, first.names | second.names)
+        second.detach()
+        stored.kill_together(bed)
+        assert snapshots() == before, "the second story must be only in the log"
+        shutil.move(stored.data(bed, 1), directory)
+    return facts | {"text": text, "text_in_backup": in_backup}
+
+
 def run_dev(directory, programs, port):
     """Returns the last token."""
     with Dev(3, directory, program=f"{programs}/fencelock", port=port) as dev:
         return stored.next_token(Stub(dev.nodes[1]["grpc"]))
 
 
-def pack(directory, archive):
+def pack(directory, archive, more):
     """Without logs of processes, and without the files that only reserve space."""
     for segment in glob.glob(f"{directory}/**/log-*", recursive=True):
         subprocess.run(["fallocate", "--dig-holes", segment], check=True)
     subprocess.run(["tar", "-cJf", archive, "--sparse", "--sort=name", "--owner=0", "--group=0", "-C", directory,
                     *(f"--exclude={name}" for name in ("log", "pid", "reserve", "spare.tmp")),
-                    "1", "2", "3", "4", "dev", "no-snapshot", "backup.flb"], check=True)
+                    "1", "2", "3", "4", "dev", "no-snapshot", "backup.flb", *more], check=True)
 
 
 def main(commit, build=None):
@@ -360,7 +417,9 @@ def main(commit, build=None):
         facts = run_cluster(bed, commit, programs, redis)
         facts["no_snapshot"] = run_without_snapshot(commit, programs, f"{bed.dir}/no-snapshot")
         facts["dev_token"] = run_dev(f"{bed.dir}/dev", programs, 23462 + 30 * released.commits().index(commit))
-        pack(bed.dir, stored.path(commit, "data.tar.xz"))
+        if stored.has_document(commit):
+            facts["document"] = run_with_document(commit, programs, f"{bed.dir}/document")
+        pack(bed.dir, stored.path(commit, "data.tar.xz"), ["document", "document.flb"] if "document" in facts else [])
     with open(stored.path(commit, "data.json"), "w") as file:
         print(json.dumps(facts, indent=1, sort_keys=True), file=file)
 

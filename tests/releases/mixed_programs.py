@@ -10,8 +10,6 @@ import unittest
 
 import interface
 import released
-from frameworks.installing import conda
-from frameworks.node.runtime import NODE
 
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
@@ -19,24 +17,6 @@ USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
 # The names of their cases that expect a behaviour which has changed since. Give the reason for each, and write its
 # upgrade step into CHANGELOG.md. Empty this set when you add a release.
 CHANGED = set()
-CHANGED |= {  # Java's elections have no listeners
-    "aQueuedOnElectedDoesNotRunAfterALoss", "aQueuedOnElectedDoesNotRunAfterAResignation",
-    "workInsideOnElectedKeepsNoOtherElectionFromStarting", "aBlockedOnErrorKeepsNoLeadershipUnused",
-    "anElectionIsNoCandidateUntilItsListenersHaveReturned", "aBlockedLogHidesNoLoss", "aListenerThatBlocksHidesNoLoss",
-    "aCloseFromAListenerWaitsForOtherWorkButNotForItself", "aBlockedListenerDelaysTheCloseButNoOtherNotice",
-    "onDeposedRunsOnceForEachTerm", "aListenerThatWaitsForALockDoesNotDelayClose", "queriesWatchesAndElections",
-    "aLeaderLearnsOfItsLossAtTheLimitOfThreads",
-    # after a loss, isHeldByCurrentThread() throws, and callAndClose() starts no work
-    "askingWhetherALostLockIsHeldWarnsOnce", "theBlockThatTheKotlinRecipeWaitsForAlwaysStarts"}
-CHANGED |= {  # Go's elections have no listeners
-    "TestOnDeposedRunsBesideAndAfterASlowOnElected", "TestAListenerCanCloseItsElection",
-    "TestQueriesWatchesAndElectionsLeaveNothing",
-}
-# The same for Node.js, as parts of titles. They use an election's listeners, or expect a warning that is now an error.
-NODE_CHANGES = ["onElected", "onLoss", "onDeposed", "its listeners have ended", "a listener awaits it",
-                "every option names a value", "an unknown option", "probably meant as seconds",
-                "elections leave nothing", "closed while in use", "ends a lock, an election", "a thread that has ended"]
-PYTHON_CHANGES = pathlib.Path(released.HERE, "changed_python_cases.txt")
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]
 
@@ -46,18 +26,6 @@ def java_filter(build):
     sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/java/*Test.java"))
     names = CHANGED & set(re.findall(r"void (\w+)", sources))
     return [pathlib.Path(__file__).resolve().with_name("JUnitExcept.java"), ",".join(names)] if names else []
-
-
-def go_build_script(release, copy):
-    """Returns a script that builds the release's Go tests, without their election listeners."""
-    shutil.copytree(pathlib.Path(released.ROOT, "tests/clients/go"), copy / "tests/clients/go")
-    (copy / "scripts").symlink_to(pathlib.Path(released.ROOT, "scripts"))
-    tests = "clients/go/internal/apitest"
-    for path in shutil.copytree(release / tests, copy / tests).iterdir():
-        text = re.sub(r"(?s)fencelock\.ElectionOptions\{\s*OnElected:(.*?\})\}\)",
-                      r"func(...any) (_ fencelock.ElectionOptions) { return }(\1))", path.read_text())
-        path.write_text(text.replace("OnDeposed:", ""))
-    return copy / "tests/clients/go/build"
 
 
 class Mixed(unittest.TestCase):
@@ -80,11 +48,7 @@ class Mixed(unittest.TestCase):
         self.assertTrue(go_cases)
         go.append(f"-test.run=^({'|'.join(go_cases)})$")  # Go 1.19 has no -test.skip
         sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
-        changed = CHANGED | set(PYTHON_CHANGES.read_text().splitlines())
-        python += [f"-k*.{case}" for case in set(re.findall(r"def (test_\w+)", sources)) - changed]
-        # Debian's Node.js cannot skip cases.
-        node = f"{conda(NODE)}/node --test --test-skip-pattern='{'|'.join(NODE_CHANGES)}'"
-        tests["client_node"]["cmd"] = [word.replace("node --test", node, 1) for word in tests["client_node"]["cmd"]]
+        python += [f"-k*.{case}" for case in set(re.findall(r"def (test_\w+)", sources)) - CHANGED]
         tests["client_java"]["cmd"] += java_filter(build)  # the script adds the main class after its arguments
         # A released tree has no git history, from which its tests could read the releases before it.
         for commit in released.commits():
@@ -105,7 +69,7 @@ class Mixed(unittest.TestCase):
     def run_users_on_new_libraries(self, old):
         """C and Java programs are not compiled again."""
         go = self.scratch() / "go"
-        subprocess.run([go_build_script(old.parent, self.scratch()), BUILD / "clients/go/package", go], check=True)
+        subprocess.run([old.parent / "tests/clients/go/build", BUILD / "clients/go/package", go], check=True)
         paths = "tests/clients/python-installed", "tests/clients/node/node-installed", "clients/java/package"
         library = {"LD_LIBRARY_PATH": BUILD / "src/client"}
         loaded = subprocess.check_output(["ldd", old / "examples/leader"], env=os.environ | library, text=True)

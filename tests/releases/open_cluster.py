@@ -1,26 +1,18 @@
-"""A cluster of the last release without TLS and rules, on a network, is upgraded and rolled back with the variable."""
+"""A cluster of the last release without TLS and rules, on a network, is upgraded and rolled back."""
 import subprocess
 import sys
 import unittest
 
-from rig import DAEMON, PATIENCE, TOOL, TRUSTING, Bed, Process, can_part_networks, wait_for
+from rig import DAEMON, PATIENCE, TOOL, Bed, Process, can_part_networks, wait_for
 from rolling_upgrade import released_daemon, restart
 
 CLIENTS = 4
 
 
-class OpenBed(Bed):
-    """Its nodes get the variable only while `is_trusting` is set."""
-    is_trusting = False
-
-    def host_command(self, host, command):
-        return [*self.box.enter(host), *(TRUSTING if self.is_trusting else []), *command]
-
-
 class OpenCluster(unittest.TestCase):
     def setUp(self):
         self.old = released_daemon()
-        bed = OpenBed(nodes=3, netbox=True)
+        bed = Bed(nodes=3, netbox=True)
         bed.programs = dict.fromkeys(bed.nodes, self.old)
         self.bed = self.enterContext(bed)
 
@@ -38,7 +30,7 @@ class OpenCluster(unittest.TestCase):
             restart(self.bed, i, program)
             wait_for(lambda: "3 of 3 voters" in self.bed.tool("status", check=False).stdout, "all voters")
 
-    def test_it_loses_no_lock_even_if_the_first_node_lacks_the_variable(self):
+    def test_it_loses_no_lock(self):
         bed = self.bed
         holder = self.start_job(self.old.removesuffix("d"), "job")
         wait_for(lambda: self.state()[0], "the holder")
@@ -46,15 +38,6 @@ class OpenCluster(unittest.TestCase):
         wait_for(lambda: self.state()[1], "the waiter")
         before = self.state()
 
-        bed.terminate(1)
-        bed.programs[1] = DAEMON
-        bed.spawn(1)
-        self.assertEqual(bed.nodes[1].process.wait(PATIENCE), 64)
-        self.assertIn("FENCELOCK_TRUSTED_NETWORK=yes", bed.log(1))
-        self.assertEqual(self.state(), before)
-
-        bed.is_trusting = True
-        bed.start(1)
         for program in DAEMON, self.old:
             self.restart_all(program)
             self.assertEqual(self.state(), before)

@@ -1,4 +1,4 @@
-"""An old copy of the first node runs the last release, which stops late or not at all."""
+"""An old copy of the first node runs the last release."""
 import collections
 import contextlib
 import socket
@@ -33,33 +33,6 @@ class PeerProxy(Proxy):
                 else:
                     sink.shutdown(socket.SHUT_RDWR)
         super().pump(pair, source, sink)
-
-
-class ReleasedCopy(old_copies.Story):
-    def test_the_members_keep_their_locks_and_go_on(self):
-        """The copy has changed its members last, so it takes the real ones for removed, and refuses their gateways."""
-        self.begin()
-        self.take_image()
-        self.grow_and_lose_node_1()
-        self.programs[1] = f"{released.build(released.last())}/bin/fencelockd"
-        self.outgrow()
-        self.run_elsewhere()
-        self.meet()
-        self.work(2)
-        for node in 2, 3:  # Until the copy has committed its new address, it would admit a member, which stops it.
-            self.nodes[node].stop()
-        self.start_copy()
-        self.nodes[1].await_log("changes its peer address")
-        self.work(1)
-        self.meet()
-        for node in 2, 3:
-            self.nodes[node].await_log(old_copies.REPORTED)
-        self.tool(2, "acquire", "held", "--lease=1h", "--hold-session", f"{self.dir}/held")
-        self.tool(1, "run", "held", "--", "true")  # the control: the copy has its own history
-        self.stop(1)
-        self.assert_majority_works()
-        for node in 2, 3:
-            self.tool(node, "run", "held", "--", "true", code=75)
 
 
 class GatewaysArriveFirst(old_copies.Story):

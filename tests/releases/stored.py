@@ -3,7 +3,10 @@
 The archive has `backup.flb`, a directory `dev` of `fencelock dev`, and the directories `N/data` of a killed cluster:
 node 1 was replaced by node 4, node 2 missed the end of the log, and nodes 3 and 4 have all of it. From 0.2.0 on,
 `no-snapshot` is the directory of a single node that never took a snapshot. From 0.3.0 on, the cluster has a Redis,
-whose keys are in data.json. make_stored.py writes both files.
+whose keys are in data.json. All of these have rules from a file, which were never imported.
+
+From 0.13.0 on, `document` is the directory of a single node with an access document, which changed after the node's
+snapshot and its backup `document.flb`. make_stored.py writes both files.
 """
 import contextlib
 import hashlib
@@ -146,6 +149,18 @@ def observe_losses(stub):
     """The list of lost locks, without the sentences for people."""
     fields = "name", "token", "at_unix_ms", "client", "identity", "cause", "ttl_ms", "outage_ms", "by", "reason"
     return [{field: getattr(loss, field) for field in fields} for loss in stub.ListLosses(timeout=PATIENCE).losses]
+
+
+def has_document(commit):
+    return commit in released.commits(since=released.DOCUMENT_SINCE)
+
+
+def secret_of(team, kind="current"):
+    return f"{kind}-secret-of-{team}"
+
+
+def show_document(bed, tool=rig.TOOL):
+    return run(tool, "access", "show", env=bed.environment(), check=True).stdout
 
 
 def await_saved_loss(bed, name):

@@ -1,4 +1,5 @@
 """What the programs of each release stored opens, whole (stored.py)."""
+import contextlib
 import errno
 import os
 import socket
@@ -8,7 +9,7 @@ import released
 import stored
 from stored import run
 
-from rig import DAEMON, PATIENCE, TOOL, Dev, wait_for
+from rig import DAEMON, PATIENCE, TOOL, Bed, Dev, wait_for
 from rig.calls import Stub, error_of
 
 
@@ -177,6 +178,21 @@ class StoredData(unittest.TestCase):
             bed.fast_tier(other)
             self.assertEqual(error_of(lambda: bed.lock(other).KeepAlive(session_id=session))[1], "FAST_LOCK_LOST")
 
+    def reason_for(self, bed, team, kind):
+        """Why a lease on the team's own name is refused with this secret, or None."""
+        with contextlib.closing(Stub(bed.endpoints(), stored.secret_of(team, kind))) as stub:
+            return error_of(lambda: stub.ReleaseLease(
+                lease_id=stub.Acquire(name=f"{team}/{kind}", lease_ms=stored.HOUR_MS).lease_id))[1]
+
+    def assert_team_works(self, bed, team):
+        self.assertEqual([self.reason_for(bed, team, kind) for kind in ("current", "expiring", "expired")],
+                         [None, None, "CREDENTIAL_EXPIRED"])
+        with contextlib.closing(Stub(bed.endpoints(), stored.secret_of(team))) as stub:
+            session = stub.create_session()
+            reasons = [error_of(lambda name=name: stub.Acquire(session_id=session, name=name))[1]
+                       for name in ("foreign/1", f"{team}/1", f"{team}/2", f"{team}/3")]
+        self.assertEqual(reasons, ["PERMISSION_DENIED", None, None, "OVER_QUOTA"])
+
     def open_converted(self, commit):
         with stored.stopped_bed(2) as bed:
             facts = stored.unpack(commit, f"{bed.dir}/old")
@@ -213,6 +229,34 @@ class StoredData(unittest.TestCase):
                 stored.use_stored_addresses(bed, commit)
                 bed.start(1)
                 self.assert_whole(bed.lock(bed.leader()), facts["no_snapshot"])
+
+    def test_a_directory_with_an_access_document_opens(self):
+        for commit in released.commits(since=released.DOCUMENT_SINCE):
+            with self.subTest(release=commit), contextlib.ExitStack() as stack:
+                bed = stack.push(Bed(1, options=["--rules=cluster"]))
+                facts = stored.unpack(commit, f"{bed.dir}/old")["document"]
+                os.rename(f"{bed.dir}/old/document", stored.data(bed, 1))
+                stored.use_stored_addresses(bed, commit)
+                bed.start(1)
+                self.assert_whole(bed.lock(bed.leader()), facts)
+                self.assertEqual(bed.lock(1).GetFeatures().format_level, 7)
+                self.assertEqual(stored.show_document(bed), facts["text"])
+                for team in "snapshot-team", "tail-team":
+                    self.assert_team_works(bed, team)
+                self.assertEqual(self.reason_for(bed, "snapshot-team", "removed"), "CREDENTIAL_UNKNOWN")
+
+    def test_a_backup_with_an_access_document_restores(self):
+        for commit in released.commits(since=released.DOCUMENT_SINCE):
+            with self.subTest(release=commit), contextlib.ExitStack() as stack:
+                bed = stack.push(Bed(1, options=["--rules=cluster"]))
+                facts = stored.unpack(commit, f"{bed.dir}/old")["document"]
+                self.succeed(TOOL, "restore", f"{bed.dir}/old/document.flb", "--old-ttl=0", "--access=backup",
+                             *stored.as_first_node(bed))
+                bed.start(1)
+                self.assert_leases_work(bed.lock(bed.leader()), facts, "snapshot")
+                self.assertEqual(stored.show_document(bed), facts["text_in_backup"])
+                self.assertIsNone(self.reason_for(bed, "snapshot-team", "removed"))
+                self.assert_team_works(bed, "snapshot-team")
 
     def test_backups_restore(self):
         for commit in released.commits():

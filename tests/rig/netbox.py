@@ -5,7 +5,7 @@ import subprocess
 
 from .paths import BUILD
 
-# The words that let a node listen without TLS or rules in a test's own network. Earlier releases ignore the variable.
+# The words that let a node listen without TLS or rules in a test's own network.
 TRUSTING = ["env", "FENCELOCK_TRUSTED_NETWORK=yes"]
 
 

@@ -1,4 +1,4 @@
-/* The last release, as far as formats go: it knows one level less. Linked in place of
+/* An earlier release, as far as formats go: it knows one level less. Linked in place of
  * core/level.c. */
 #include "core/command.h"
 

@@ -29,7 +29,7 @@ class LastRelease(unittest.TestCase):
 
     def play(self, *arguments):
         subprocess.run(["tests/python", *arguments], cwd=self.tree, check=True, env=os.environ | {
-            "FENCELOCK_BIN": self.build / "bin",  # its tests expect the low tokens that its --bootstrap gave
+            "FENCELOCK_BIN": self.build / "bin",
             "FENCELOCK_BUILD": self.build, "FENCELOCK_RELEASES": released.CACHE, "PYTHONPATH": self.build / PYTHON,
             "NODE_PATH": self.build / NODE / "node_modules"})
 
