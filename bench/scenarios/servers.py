@@ -38,7 +38,7 @@ def certificates(is_wanted: bool, identities: Sequence[str] = ()) -> Iterator[An
             for name in identities:
                 certs.make(name)
             rules = "".join(f"{name} acquire,read,watch {name}/\n" for name in identities)
-            Path(directory, "rules").write_text(f"serial 1\n{rules}tester all *\n")
+            Path(directory, "rules").write_text(f"{rules}tester all *\n")
         yield certs
 
 
@@ -54,7 +54,8 @@ class Nodes(rig.Bed):  # type: ignore[misc]
         self.conditions = conditions
         self.entries: dict[int, list[str]] = {}  # by node, the command that enters its machine
         self.client_settings: dict[str, str] = {}  # in the environment of the tool
-        self.options += ["--rules", f"{self.certs.dir}/rules"] if has_rules and self.certs else []
+        if has_rules and self.certs:
+            self.access = Path(self.certs.dir, "rules").read_text().splitlines()
         self.helpers = ExitStack()  # processes that end before the nodes
         self.distant_ports = conditions.distant(self.peer_ports, self.helpers) if conditions.round_trip_us else {}
 

@@ -385,7 +385,7 @@ groups:
         annotations:
           summary: Changed files were not applied on {{ $labels.instance }}
           description: >-
-            The problem is with "{{ $labels.of }}". Removed credentials or rights may still work, or other nodes may
+            The problem is with "{{ $labels.of }}". A revoked certificate may still work, or other nodes may
             refuse this process. Its log says why.
           verdict: FILES_NOT_APPLIED
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#files-are-not-in-force
@@ -396,20 +396,10 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: The processes of {{ $labels.job }} have different credentials or limits
-          description: A removed secret may still work at some of them. "fencelock status" names the setting.
+          summary: The processes of {{ $labels.job }} have different limits
+          description: What a client may do depends on its endpoint. "fencelock status" names the setting.
           verdict: SETTINGS_DIFFER
-          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#settings-differ-or-are-ignored
-
-      - alert: FencelockSettingsIgnored
-        expr: max by (job) (fencelock_settings_ignored) > 0
-        for: 1h
-        labels: {severity: warning}
-        annotations:
-          summary: A process of {{ $labels.job }} has settings that the access document has replaced
-          description: An edit of these settings has no effect. "fencelock status" names them.
-          verdict: SETTINGS_IGNORED
-          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#settings-differ-or-are-ignored
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#settings-differ
 
       - alert: FencelockTeamNearLimit
         expr: max by (job, identity, limit) (fencelock_team_used / fencelock_team_limit) >= 0.8

@@ -317,7 +317,6 @@ tests:
       - {series: 'fencelock_team_secret_expiry_seconds{job="a", identity="rotated", secret="3"}', values: '9000000x70'}
       - {series: 'fencelock_settings_differing{job="rollout", instance="1"}', values: '1x20 0x50'}
       - {series: 'fencelock_settings_differing{job="forgotten", instance="1"}', values: '1x70'}
-      - {series: 'fencelock_settings_ignored{job="imported", instance="1"}', values: '1x70'}
     promql_expr_test:
       - expr: *firing
         eval_time: 15m
@@ -330,4 +329,3 @@ tests:
           - {labels: '{alertname="FencelockTeamNearLimit", job="a"}', value: 1}
           - {labels: '{alertname="FencelockTeamSecretExpires", job="a"}', value: 1}
           - {labels: '{alertname="FencelockSettingsDiffer", job="forgotten"}', value: 1}
-          - {labels: '{alertname="FencelockSettingsIgnored", job="imported"}', value: 1}

@@ -20,7 +20,7 @@
 #include "core/types.h"
 
 struct fl_credentials {
-    struct fl_arena arena; /* the credentials and their identities */
+    struct fl_arena arena; /* the credentials */
     struct fl_map by_digest;
     struct fl_hash_key hash_key;
 };
@@ -125,7 +125,7 @@ struct fl_access_item fl_credential_item(const struct fl_credential *credential)
                                    .value = expires_s <= FL_EXPIRY_S_MAX ? expires_s : 0};
 }
 
-/* --- The whole file --- */
+/* --- All of them --- */
 
 static uint64_t hash_of(const struct fl_credentials *credentials, const uint8_t *digest)
 {
@@ -137,36 +137,13 @@ static bool has_digest(const void *value, const void *key)
     return CRYPTO_memcmp(((const struct fl_credential *)value)->digest, key, FL_DIGEST_BYTES) == 0;
 }
 
-static const char *add_credential(struct fl_credentials *credentials, struct fl_text *text)
-{
-    struct fl_credential *credential = fl_arena_alloc(&credentials->arena, sizeof *credential);
-    const char *fault = fl_credential_read_line(text, credential);
-
-    if (fault != NULL)
-        return fault;
-    if (fl_credentials_count(credentials) == FL_CREDENTIALS_MAX)
-        return "exceeds the limit of 100000 credentials";
-    if (fl_credentials_find(credentials, credential->digest) != NULL)
-        return "has the same hash as an earlier line: remove one";
-    credential->identity.data = fl_arena_text(&credentials->arena, credential->identity);
-    fl_map_insert(&credentials->by_digest, hash_of(credentials, credential->digest), credential);
-    return NULL;
-}
-
-static struct fl_credentials *credentials_new(const uint64_t hash_key[2])
+struct fl_credentials *fl_credentials_from_access(const struct fl_access *access,
+                                                  const uint64_t hash_key[2])
 {
     struct fl_credentials *credentials = fl_xcalloc(1, sizeof *credentials);
 
     credentials->hash_key = (struct fl_hash_key){hash_key[0], hash_key[1]};
     fl_arena_init(&credentials->arena);
-    return credentials;
-}
-
-struct fl_credentials *fl_credentials_from_access(const struct fl_access *access,
-                                                  const uint64_t hash_key[2])
-{
-    struct fl_credentials *credentials = credentials_new(hash_key);
-
     for (size_t i = 0; i < fl_access_count(access); i++) {
         const struct fl_access_item *item = fl_access_at(access, i);
         struct fl_credential *credential;
@@ -184,25 +161,6 @@ struct fl_credentials *fl_credentials_from_access(const struct fl_access *access
     return credentials;
 }
 
-int fl_credentials_parse(struct fl_str text, const uint64_t hash_key[2],
-                         struct fl_credentials **ret_credentials, char *why)
-{
-    struct fl_credentials *credentials = credentials_new(hash_key);
-    struct fl_text reader;
-    int r;
-
-    fl_text_init(&reader, text, NULL);
-    while (fl_text_next_line(&reader))
-        fl_text_refuse(&reader, add_credential(credentials, &reader));
-    r = fl_text_finish(&reader, why);
-    if (r < 0) {
-        fl_credentials_free(credentials);
-        return r;
-    }
-    *ret_credentials = credentials;
-    return FL_OK;
-}
-
 void fl_credentials_free(struct fl_credentials *credentials)
 {
     if (credentials == NULL)
@@ -214,13 +172,7 @@ void fl_credentials_free(struct fl_credentials *credentials)
 
 size_t fl_credentials_count(const struct fl_credentials *credentials)
 {
-    return credentials != NULL ? credentials->by_digest.len : 0;
-}
-
-const struct fl_credential *fl_credentials_next(const struct fl_credentials *credentials,
-                                                size_t *cursor)
-{
-    return credentials != NULL ? fl_map_next(&credentials->by_digest, cursor) : NULL;
+    return credentials->by_digest.len;
 }
 
 const char *fl_secret_new(char out[FL_SECRET_SIZE])

@@ -1,4 +1,4 @@
-/* Bearer tokens, called credentials here because "token" means a fencing token. The operator's file
+/* Bearer tokens, called credentials here because "token" means a fencing token. The access document
  * has the hash of each, one per line:
  *
  *     payments  sha256:9f86d0...  expires=2027-01-31T12:00:00Z
@@ -14,17 +14,16 @@
 #include "core/access.h"
 
 /* After a credential expired, its client may keep and release its locks for this time (C67). A
- * credential that is removed from the file is invalid at once. */
+ * credential that is removed from the document is invalid at once. */
 #define FL_CREDENTIAL_GRACE_MS (3600u * 1000)
-#define FL_CREDENTIALS_MAX     100000u
 
 struct fl_credentials;
 
 struct fl_credential {
     uint8_t digest[FL_DIGEST_BYTES];
-    struct fl_str identity; /* borrowed from the credentials */
+    struct fl_str identity; /* borrowed */
     uint64_t expires_ms;    /* wall clock; UINT64_MAX: never */
-    size_t item; /* its place among the items of the access document, if it is from there */
+    size_t item;            /* its place among the items of the access document */
 };
 
 /* These two return NULL, or the rest of a sentence about the line. The identity borrows from it. */
@@ -33,18 +32,12 @@ const char *fl_credential_read_line(struct fl_text *text, struct fl_credential *
 /* Borrows from the credential. */
 struct fl_access_item fl_credential_item(const struct fl_credential *credential);
 
-/* `hash_key` should be random per process. FL_E_INVALID: `why` (256 bytes) has the line and the
- * error. */
-int fl_credentials_parse(struct fl_str text, const uint64_t hash_key[2],
-                         struct fl_credentials **ret_credentials, char *why);
-/* The secrets of an access document, from which they borrow. */
+/* The secrets of an access document, from which they borrow. `hash_key` should be random per
+ * process. */
 struct fl_credentials *fl_credentials_from_access(const struct fl_access *access,
                                                   const uint64_t hash_key[2]);
 void fl_credentials_free(struct fl_credentials *credentials);
-size_t fl_credentials_count(const struct fl_credentials *credentials); /* NULL: 0 */
-/* In any order; start with a cursor of 0. NULL: no more, or `credentials` is NULL. */
-const struct fl_credential *fl_credentials_next(const struct fl_credentials *credentials,
-                                                size_t *cursor);
+size_t fl_credentials_count(const struct fl_credentials *credentials);
 
 /* The prefix lets people and secret scanners recognize a secret. 256 random bits follow it. */
 #define FL_SECRET_PREFIX "fencelock_"

@@ -6,8 +6,8 @@
  *     payments  limit holds=5000 sessions=200
  *     *         limit holds=1000                        the default of each client, key by key
  *
- * The lines may come in any order, so a rules file and a credentials file, joined, are a document.
- */
+ * The lines may come in any order, so the rules file and the credentials file of 0.13.0, joined,
+ * are a document. */
 #ifndef FL_ACCESS_DOCUMENT_H
 #define FL_ACCESS_DOCUMENT_H
 

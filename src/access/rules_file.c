@@ -223,32 +223,3 @@ const char *fl_rules_read_line(struct fl_text *text, struct fl_buf *rules)
     free(parser);
     return fault;
 }
-
-int fl_rules_parse(struct fl_str text, struct fl_rules **ret_rules, char *why)
-{
-    return fl_rules_parse_and_warn(text, NULL, ret_rules, why);
-}
-
-int fl_rules_parse_and_warn(struct fl_str text, struct fl_warnings *warnings,
-                            struct fl_rules **ret_rules, char *why)
-{
-    struct fl_buf rules = FL_BUF_INIT;
-    struct fl_text reader;
-    uint64_t serial = 0;
-    int r;
-
-    fl_text_init(&reader, text, warnings);
-    if (fl_text_next_line(&reader))
-        fl_text_refuse(&reader, fl_rules_read_serial(&reader, &serial));
-    while (fl_text_next_line(&reader))
-        fl_text_refuse(&reader, fl_rules_read_line(&reader, &rules));
-    r = fl_text_finish(&reader, why);
-    if (r == FL_OK && fl_rules_new(serial, fl_buf_str(&rules), ret_rules) < 0) {
-        snprintf(why, FL_TEXT_WHY_BYTES,
-                 "no rules, so no client would have access: to give every client full "
-                 "access, add the lines \"* all *\" and \"anonymous all *\"");
-        r = FL_E_INVALID;
-    }
-    fl_buf_deinit(&rules);
-    return r;
-}

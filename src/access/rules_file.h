@@ -1,14 +1,12 @@
-/* The file of access rules. Each line has identities, their rights, and prefixes of names:
+/* The rules in an access document. Each line has identities, their rights, and prefixes of names:
  *
- *     serial 7
  *     payments   acquire,read,watch   payout/
  *     team-*     read                 "shared things/"
  *     anonymous  read                 status/
  *     ops        all                  *
  *
  * `team-*` means all identities with this prefix, `*` all identities, `anonymous` clients without
- * authentication. Raise the serial with each change: the whole cluster uses the rules with the
- * highest serial, so an old file has no effect. */
+ * authentication. */
 #ifndef FL_ACCESS_RULES_FILE_H
 #define FL_ACCESS_RULES_FILE_H
 
@@ -21,11 +19,5 @@
  * appends the line's rules in their encoded form. */
 const char *fl_rules_read_serial(struct fl_text *text, uint64_t *ret_serial);
 const char *fl_rules_read_line(struct fl_text *text, struct fl_buf *rules);
-
-/* FL_E_INVALID: `why` (256 bytes) has the line and the error. */
-int fl_rules_parse(struct fl_str text, struct fl_rules **ret_rules, char *why);
-/* The same, and reports doubtful lines. */
-int fl_rules_parse_and_warn(struct fl_str text, struct fl_warnings *warnings,
-                            struct fl_rules **ret_rules, char *why);
 
 #endif

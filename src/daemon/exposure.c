@@ -17,8 +17,8 @@ static int refuse_port(const struct fl_options *o, const char *name, const char 
     size_t i = fl_option_row_index(fl_option_row_find(fl_str_from(name)));
 
     snprintf(why, FL_OPTIONS_WHY_BYTES,
-             "--%s %s (%.120s) is open to the network without %s, so strangers could take and "
-             "release any lock. Secure the cluster with %s (docs/operations/security.md). Or, if "
+             "--%s %s (%.90s) is open to the network without %s, so strangers could take and "
+             "release any lock. %s (docs/operations/security.md). Or, if "
              "only trusted machines can reach this one, set FENCELOCK_TRUSTED_NETWORK=yes or "
              "trusted_network = yes",
              name, o->texts[i], o->origins[i], lack, remedy);
@@ -27,8 +27,8 @@ static int refuse_port(const struct fl_options *o, const char *name, const char 
 
 int fl_exposure_check(const struct fl_options *o, char *why)
 {
-    bool checks_clients = o->rules != NULL || o->has_cluster_rules ||
-                          o->tls_client_certs == FL_TLS_REQUIRED_CLIENT_CERT;
+    bool checks_clients =
+        o->has_cluster_rules || o->tls_client_certs == FL_TLS_REQUIRED_CLIENT_CERT;
     const char *port = is_exposed(o->listen)        ? "listen"
                        : is_exposed(o->http_listen) ? "http-listen"
                                                     : NULL;
@@ -39,10 +39,16 @@ int fl_exposure_check(const struct fl_options *o, char *why)
     if (o->tls_cert != NULL)
         return port == NULL || checks_clients
                    ? FL_OK
-                   : refuse_port(o, port, "access rules", "rules = cluster", why);
+                   : refuse_port(
+                         o, port, "access rules",
+                         "Set rules = cluster. A cluster that is in use first needs its access "
+                         "document: keep trusted_network until `fencelock access import`",
+                         why);
     if (port == NULL && !o->gateway && is_exposed(o->peer_listen))
         port = "peer-listen";
-    return port == NULL ? FL_OK : refuse_port(o, port, "TLS", "`fencelock setup`", why);
+    return port == NULL
+               ? FL_OK
+               : refuse_port(o, port, "TLS", "Secure the cluster with `fencelock setup`", why);
 }
 
 bool fl_exposure_faces_strangers(const struct fl_options *running, const struct fl_options *next)
@@ -59,7 +65,6 @@ int fl_exposure_check_reload(const struct fl_options *running, const struct fl_o
     if (fl_exposure_check(next, why) < 0)
         return FL_E_INVALID;
     in_force.trusted_network = next->trusted_network;
-    in_force.rules = next->rules;
     in_force.has_cluster_rules = next->has_cluster_rules;
     if (fl_exposure_check(&in_force, why) == FL_OK)
         return FL_OK;

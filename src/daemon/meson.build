@@ -1,7 +1,6 @@
 daemon_lib = static_library('fencelock-daemon', files(
     'audit_log.c',
     'certificates.c',
-    'changes.c',
     'exposure.c',
     'loss_files.c',
     'notify.c',

@@ -7,6 +7,15 @@
 
 #define FL_OPTIONS_WHY_BYTES 512
 
+/* For the settings that the access document has replaced. */
+#define FL_OPTIONS_USE_DOCUMENT                                                                    \
+    "Rules, secrets and the limits of clients are in the access document. To upgrade, do not "     \
+    "just "                                                                                        \
+    "delete the settings. While 0.13.0 still runs, run `fencelock access import`, set rules = "    \
+    "cluster, remove credentials, identity_acquires and the client_* limits, and reload. For a "   \
+    "new "                                                                                         \
+    "cluster or old data, see docs/operations/teams.md"
+
 enum trait {
     FLAG = 1 << 0,    /* needs no value on the command line */
     LIST = 1 << 1,    /* has several items, and may be given several times */
@@ -28,11 +37,10 @@ enum trait {
     /* The option states a fact about one restore. It is refused in a file, where it would
      * disable a safety check for all later restores. */
     VOUCHES = 1 << 14,
-    IDENTITY = 1 << 15, /* the keys of its PAIRS are identities */
     /* A TIME that is normally seconds or longer. A number without a unit is refused, because the
      * user may have meant seconds. */
-    LONG = 1 << 16,
-    PROTECTS = 1 << 17, /* a PREFIX whose names get a protection or a limit */
+    LONG = 1 << 15,
+    PROTECTS = 1 << 16, /* a PREFIX whose names get a protection or a limit */
 };
 
 /* Describes one option: its name, its valid values, and the field that stores it. */

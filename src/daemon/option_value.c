@@ -180,16 +180,13 @@ static int read_item(struct fl_options *o, const struct fl_option_value *value, 
         contradicts_list(o->texts[fl_option_row_index(row)], item)) {
         if ((row->traits & PREFIX) != 0)
             warn_about(o, value, "repeats a prefix: only the last limit for that prefix is used");
-        else if ((row->traits & IDENTITY) != 0)
-            warn_about(o, value,
-                       "repeats an identity: only the last limit for that identity is used");
         else
             fault = "gives one ID twice, with different values: remove one";
     }
     if (fault != NULL) {
         snprintf(why, FL_OPTIONS_WHY_BYTES, "%s %s", value->place, fault);
     } else if (!fl_option_row_set(o, row, item)) {
-        bool may_be_unicode = (row->traits & (NAME | PATH | SECRET | PREFIX | IDENTITY)) != 0;
+        bool may_be_unicode = (row->traits & (NAME | PATH | SECRET | PREFIX)) != 0;
 
         snprintf(why, FL_OPTIONS_WHY_BYTES, "%s must be %s%s", value->place, row->form,
                  may_be_unicode || fl_value_is_ascii(fl_str_from(item))
@@ -218,7 +215,7 @@ static bool has_blank_within_prefix(const char *text)
 }
 
 /* Whether a list item looks like a setting. That happens when two lines were joined by mistake, as
- * in "a/ rules=FILE". */
+ * in "a/ zone=eu-1a". */
 static bool is_setting(const char *item)
 {
     struct fl_str key = {item, strcspn(item, "=")};

@@ -24,15 +24,13 @@ static const struct group {
      "old-cluster-stopped old-ttl leases-ended access check-backup"},
     {"TLS and access control",
      "tls-cert tls-key tls-ca tls-client-ca tls-client-certs peer-name "
-     "peer-names gateway-name gateway-names credentials rules trusted-network access-gateway"},
+     "peer-names gateway-name gateway-names rules trusted-network access-gateway"},
     {"Fast locks in Redis",
      "strict-prefix strict-prefixes redis redis-sentinels redis-user redis-password "
      "redis-password-file redis-sentinel-user redis-sentinel-password redis-sentinel-password-file "
      "redis-database redis-prefix redis-allow-eviction redis-is-separate redis-ca redis-cert "
      "redis-key redis-server-name"},
-    {"Rate limits and quotas",
-     "client-acquires identity-acquires name-acquires client-queries client-sessions "
-     "client-holds client-waits name-waits lease-max prefix-holds prefix-waits"},
+    {"Rate limits and quotas", "name-acquires name-waits lease-max prefix-holds prefix-waits"},
     {"Replication and storage",
      "election-timeout auto-replace commit-interval snapshot-every snapshot-bytes disk-reserve"},
     {"Logs and metrics", "log-level log-format audit-log metrics-prefix metrics-prefixes"},

@@ -64,6 +64,26 @@ static const struct row *find_similar(struct fl_str typed)
     return row;
 }
 
+/* The options that the access document has replaced. To ignore one would silently drop secrets or
+ * lift a limit, so a misspelt one counts too. */
+static bool is_replaced(struct fl_str typed)
+{
+    static const char *const names[] = {"credentials",    "client-acquires", "identity-acquires",
+                                        "client-queries", "client-sessions", "client-holds",
+                                        "client-waits"};
+
+    for (size_t i = 0; i < FL_ARRAY_LEN(names); i++)
+        if (fl_value_resembles(typed, names[i]))
+            return true;
+    return false;
+}
+
+static int refuse_replaced(struct collector *c, const char *place)
+{
+    snprintf(c->why, WHY_BYTES, "%.140s is no longer an option. " FL_OPTIONS_USE_DOCUMENT, place);
+    return FL_E_INVALID;
+}
+
 /* --- Files --- */
 
 static enum fl_conf_kind kind_of(struct fl_str key)
@@ -114,6 +134,8 @@ static int collect_entry(struct collector *c, const char *path, const struct fl_
 
     snprintf(place, sizeof place, "\"%.30s\" in line %u of %s", entry->key, entry->line,
              FL_PATH_SHOWN(path));
+    if (row == NULL && is_replaced(fl_str_from(entry->key)))
+        return refuse_replaced(c, place);
     if (row == NULL) {
         row = find_similar(fl_str_from(entry->key));
         snprintf(c->why, WHY_BYTES, "%s is not a known option: see --%s", place,
@@ -252,14 +274,14 @@ static bool is_config_file(const struct fl_option_sources *sources, const char *
 }
 
 /* Refuses a variable that is nearly an option, because that option would stay off. The variable is
- * harmless if a start script passes its value on, as in --rules "$FENCELOCK_RULES_FILE". */
+ * harmless if a start script passes its value on, as in --tls-ca "$FENCELOCK_TLS_CA_FILE". */
 static int check_spelling(struct collector *c, const struct fl_option_sources *sources,
                           const char *entry)
 {
     struct fl_str name = option_name_in(entry), variable = {entry, strcspn(entry, "=")};
     const char *text = entry + variable.len + 1;
     const struct row *row;
-    char meant[VARIABLE_BYTES];
+    char meant[VARIABLE_BYTES], place[PLACE_BYTES];
 
     if (name.len == 0 || *text == '\0' || row_set_by(entry) != NULL)
         return FL_OK;
@@ -270,8 +292,11 @@ static int check_spelling(struct collector *c, const struct fl_option_sources *s
                  FL_STR_ARGS(variable));
         return FL_E_INVALID;
     }
-    /* Ignoring this name would silently lift a limit. */
-    row = find_similar(fl_value_is(name, "peer-questions") ? FL_STR("client-queries") : name);
+    if (is_replaced(name)) {
+        snprintf(place, sizeof place, "the environment variable %.*s", FL_STR_ARGS(variable));
+        return refuse_replaced(c, place);
+    }
+    row = find_similar(name);
     if (row == NULL || is_given_as(c, row, text))
         return FL_OK;
     snprintf(c->why, WHY_BYTES,
@@ -313,6 +338,8 @@ static int collect_argument(struct collector *c, const struct fl_option_sources 
                  *i);
         return FL_E_INVALID;
     }
+    if (row == NULL && option.len > 2 && is_replaced((struct fl_str){word + 2, option.len - 2}))
+        return refuse_replaced(c, place);
     if (row == NULL && !is_config) {
         snprintf(c->why, WHY_BYTES, "unknown option \"%s\": see --help", place);
         return FL_E_INVALID;
@@ -408,7 +435,7 @@ static const char *unquoted_lookalike_fault(const char *text)
     return fault;
 }
 
-/* Checks prefixes and identities for lookalike characters, and any value for being set twice in one
+/* Checks prefixes for lookalike characters, and any value for being set twice in one
  * file. `earlier` is the previous value of the same option, or NULL. */
 static int check_given(struct collector *c, const struct given *given, const struct given *earlier)
 {
@@ -417,7 +444,7 @@ static int check_given(struct collector *c, const struct given *given, const str
 
     /* A zone or a data directory with such a character would silently be another one. These can be
      * quoted only in a file. */
-    if ((traits & (PREFIX | IDENTITY | (given->source == FILES ? NAME | PATH : 0))) != 0 &&
+    if ((traits & (PREFIX | (given->source == FILES ? NAME | PATH : 0))) != 0 &&
         !given->value.is_quoted)
         fault = unquoted_lookalike_fault(given->value.text);
     if (given->source == FILES && earlier != NULL && earlier->path == given->path &&

@@ -7,29 +7,15 @@
 #include "daemon/exposure.h"
 #include "daemon/process_state.h"
 
-struct fl_rates_config fl_process__rates_of(const struct fl_options *o)
-{
-    return (struct fl_rates_config){.per_s = {[FL_RATE_CLIENT] = o->client_acquires_per_s,
-                                              [FL_RATE_NAME] = o->name_acquires_per_s,
-                                              [FL_RATE_PEER] = o->client_queries_per_s},
-                                    .identities = o->identity_rates,
-                                    .n_identities = o->n_identity_rates};
-}
-
 /* On the gateway's thread. Takes the reference. */
 void fl_process__gateway_configure(struct gateway_thread *thread, struct fl_settings *settings)
 {
-    struct fl_rates_config rates = fl_process__rates_of(&settings->options);
-
-    fl_gateway_set_rates(thread->gateway, &rates);
+    fl_gateway_set_name_rate(thread->gateway, settings->options.name_acquires_per_s);
     fl_gateway_set_quotas(thread->gateway, &settings->options.quotas);
     fl_gateway_set_strict_prefixes(thread->gateway, fl_str_from(settings->options.strict_prefixes));
-    fl_gateway_set_credentials(thread->gateway, settings->credentials);
-    fl_gateway_offer_rules(thread->gateway, settings->rules);
     fl_gateway_set_faces_strangers(
         thread->gateway, fl_exposure_faces_strangers(thread->options, &settings->options));
-    if (settings->options.has_cluster_rules)
-        fl_gateway_await_rules(thread->gateway);
+    fl_gateway_require_document(thread->gateway, settings->options.has_cluster_rules);
     if (thread->site != NULL)
         fl_site_set_hosts(thread->site, settings->options.http_hosts);
     fl_settings_unref(thread->now);

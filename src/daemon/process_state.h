@@ -96,7 +96,6 @@ void fl_process__node_send_to_gateway(void *ctx, const void *data, size_t len);
 void fl_process__node_receive_from_gateway(void *ctx, const uint8_t *data, size_t len);
 
 /* process_settings.c */
-struct fl_rates_config fl_process__rates_of(const struct fl_options *o);
 void fl_process__gateway_configure(struct gateway_thread *thread, struct fl_settings *settings);
 void fl_process__set_node_options(struct fl_node *node, const struct fl_options *options);
 bool fl_process__shows_certificate(const struct process *p);

@@ -10,7 +10,6 @@
 #include "base/error.h"
 #include "base/file.h"
 #include "base/log.h"
-#include "daemon/changes.h"
 #include "daemon/notify.h"
 
 /* Polling also works with symbolic links and network file systems, where the kernel reports no
@@ -26,9 +25,8 @@
 
 static uint64_t stamp_named_files(uint64_t stamp, const struct fl_options *o)
 {
-    const char *const paths[] = {o->credentials, o->rules,      o->tls_cert,
-                                 o->tls_key,     o->tls_ca,     o->tls_client_ca,
-                                 o->redis_ca,    o->redis_cert, o->redis_key};
+    const char *const paths[] = {o->tls_cert, o->tls_key,    o->tls_ca,   o->tls_client_ca,
+                                 o->redis_ca, o->redis_cert, o->redis_key};
 
     for (size_t i = 0; i < FL_ARRAY_LEN(paths); i++)
         stamp = fl_file_stamp(stamp, paths[i]);
@@ -102,8 +100,6 @@ static void load(struct fl_reload *reload)
     failed_parts = fl_settings_failed_parts(look->attempt);
     /* A retry that fails in the same way is silent. */
     look->has_news = look->is_due || look->has_changed || failed_parts != look->failed_parts;
-    if (look->has_news)
-        fl_changes_log(reload->now, look->attempt, reload->unapplied->are_files_replaced);
     if (failed_parts != 0)
         look->load_ms = fl_monotonic_us() / 1000 + RETRY_MS;
     look->failed_parts = failed_parts;
@@ -114,11 +110,9 @@ static void look_at_files(uv_work_t *work)
 {
     struct fl_reload *reload = work->data;
     struct fl_reload_look *look = &reload->look;
-    uint64_t access_stamp = fl_settings_stamp_access(&look->attempt->options);
     uint64_t stamp = stamp_of_all(reload), now_ms = fl_monotonic_us() / 1000;
 
     look->has_news = false;
-    look->is_due |= access_stamp != look->attempt->access_stamp;
     if (stamp != look->seen) {
         look->seen = stamp;
         look->load_ms = now_ms + QUIET_MS;
@@ -145,16 +139,12 @@ static void log_failures(const struct fl_settings *settings)
     static const char *const names[FL_SETTINGS_PARTS] = {
         [FL_SETTINGS_OPTIONS] = "options",
         [FL_SETTINGS_TLS] = "TLS files",
-        [FL_SETTINGS_CREDENTIALS] = "credentials",
-        [FL_SETTINGS_RULES] = "rules",
     };
 
     for (unsigned part = 0; part < FL_SETTINGS_PARTS; part++)
         if (settings->errors[part][0] != '\0')
             fl_error("daemon", "cannot reload the settings, keeping the old %s: %s", names[part],
                      settings->errors[part]);
-    if (settings->errors[FL_SETTINGS_CREDENTIALS][0] != '\0' && settings->credentials != NULL)
-        fl_warn("daemon", "removed credentials stay valid until you correct the credentials file");
 }
 
 /* Takes `next`. */
@@ -199,10 +189,7 @@ static void on_looked(uv_work_t *work, int status)
 
 static bool has_work(const struct fl_reload *reload)
 {
-    const struct fl_options *o = &reload->now->options;
-
-    return reload->has_signal || reload->look.is_due || reload->look.texts != NULL ||
-           o->credentials != NULL || o->rules != NULL;
+    return reload->has_signal || reload->look.is_due || reload->look.texts != NULL;
 }
 
 static void on_timer(uv_timer_t *timer)

@@ -1,4 +1,4 @@
-/* Reloads the settings on SIGHUP, and when the credentials or rules file changes. It first waits
+/* Reloads the settings on SIGHUP. It first waits
  * until no file of the settings has changed for a second, because another program may be writing
  * it. Reads outside the event loop, because a disk may hang. Logs what changed. A part with an
  * error keeps its old version (settings.h), and it retries until it succeeds. If a configuration

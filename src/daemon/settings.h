@@ -3,38 +3,27 @@
  *
  * Loaded at the start, by --check-config, and again on SIGHUP (reload.h). Do everything that can
  * fail while loading. A reload keeps the old version of each part that fails, so that a mistake in
- * one file does not keep a secret valid that was deleted from another. */
+ * the options does not hold back a revocation list. */
 #ifndef FL_DAEMON_SETTINGS_H
 #define FL_DAEMON_SETTINGS_H
 
 #include <stdatomic.h>
 
-#include "access/credentials.h"
-#include "core/rules.h"
 #include "daemon/options.h"
 #include "net/tls/tls.h"
 
-enum fl_settings_part {
-    FL_SETTINGS_OPTIONS,
-    FL_SETTINGS_TLS,
-    FL_SETTINGS_CREDENTIALS,
-    FL_SETTINGS_RULES,
-    FL_SETTINGS_PARTS
-};
+enum fl_settings_part { FL_SETTINGS_OPTIONS, FL_SETTINGS_TLS, FL_SETTINGS_PARTS };
 
 #define FL_SETTINGS_WHY_BYTES 512
 
 struct fl_settings {
     struct fl_options options;
     struct fl_tls *tls_clients, *tls_peers, *tls_redis; /* NULL: without TLS */
-    struct fl_credentials *credentials;                 /* NULL: no such file */
-    struct fl_rules *rules;                             /* NULL: no such file */
-    uint64_t access_stamp; /* of these two files, before they were read */
 
-    /* After a reload, by part. `errors` has the cause, or is empty. `lenders` has a reference to
-     * the earlier settings that own the part, or NULL. */
+    /* After a reload: the cause for each part that has failed, or an empty text. */
     char errors[FL_SETTINGS_PARTS][FL_SETTINGS_WHY_BYTES];
-    struct fl_settings *lenders[FL_SETTINGS_PARTS];
+    struct fl_settings
+        *lender;        /* a reference to the earlier settings that own the options, or NULL */
     bool has_tls_files; /* false: the TLS fields are NULL, and the files in use must stay */
     atomic_uint n_refs;
 };
@@ -51,8 +40,6 @@ struct fl_settings *fl_settings_reload(const struct fl_option_sources *sources,
 unsigned fl_settings_failed_parts(const struct fl_settings *settings);
 /* After a failure: logs the doubtful input, which may be the cause. */
 void fl_settings_log_warnings(const struct fl_settings *settings);
-/* The stamp (base/file.h) of the files of credentials and rules. */
-uint64_t fl_settings_stamp_access(const struct fl_options *options);
 /* Logs warnings about doubtful input, and about access that may be wider than intended. */
 void fl_settings_warn(const struct fl_settings *settings);
 /* For --check-config: prints the options, and what was found in their files. */

@@ -11,6 +11,7 @@
 #include "gateway/internal.h"
 #include "protocol/wire.h"
 
+/* What a cluster without rules allows. The leader refuses to import any other cluster. */
 #define OPEN_RULES "* all *\nanonymous all *\n"
 
 struct fl_access_edit {
@@ -38,11 +39,11 @@ ProtobufCMessage *fl_access_response(const struct fl_gateway *gateway, struct fl
     const struct fl_placement *table = gateway->placement;
     FL_WIRE_NEW(arena, response, GetAccessResponse, GET_ACCESS_RESPONSE);
 
-    if (gateway->document.access != NULL) {
+    if (gateway->document.access != NULL)
         response->serial = fl_rules_serial(gateway->rules);
-        response->document =
-            text_of(arena, response->serial, gateway->rules, gateway->document.access);
-    }
+    if (gateway->rules != NULL)
+        response->document = text_of(arena, fl_rules_serial(gateway->rules), gateway->rules,
+                                     gateway->document.access);
     for (unsigned i = 0; table != NULL && i < table->n_clusters; i++) {
         FL_WIRE_NEW(arena, other, GetAccessResponse__Cluster, GET_ACCESS_RESPONSE__CLUSTER);
 
@@ -55,47 +56,6 @@ ProtobufCMessage *fl_access_response(const struct fl_gateway *gateway, struct fl
         response->other_clusters[response->n_other_clusters++] = other;
     }
     return &response->base;
-}
-
-/* --- The first document --- */
-
-static void put_rate(struct fl_buf *text, struct fl_str who, enum fl_team_limit limit,
-                     uint32_t per_s)
-{
-    if (per_s != 0 || who.len != 0) /* for an identity, 0 lifts the default */
-        fl_document_put_item(
-            text, &(struct fl_access_item){.who = who, .limit = (uint8_t)limit, .value = per_s});
-}
-
-/* The leader adds the quotas, and checks that all processes have these settings. */
-static void put_own_settings(struct fl_buf *text, const struct fl_gateway *gateway)
-{
-    const struct fl_rates_config *rates = fl_rates_config(gateway->rates);
-    const struct fl_credential *credential;
-    size_t cursor = 0;
-
-    while ((credential = fl_credentials_next(gateway->own.credentials, &cursor)) != NULL) {
-        struct fl_access_item item = fl_credential_item(credential);
-
-        fl_document_put_item(text, &item);
-    }
-    put_rate(text, FL_STR(""), FL_TEAM_ACQUIRES, rates->per_s[FL_RATE_CLIENT]);
-    put_rate(text, FL_STR(""), FL_TEAM_QUERIES, rates->per_s[FL_RATE_PEER]);
-    for (size_t i = 0; i < rates->n_identities; i++)
-        put_rate(text, fl_str_from(rates->identities[i].identity), FL_TEAM_ACQUIRES,
-                 rates->identities[i].per_s);
-}
-
-static void put_first_document(struct fl_buf *text, const struct fl_gateway *gateway,
-                               enum fl_access_start start, const char *given)
-{
-    if (start == FL_ACCESS_NEW)
-        fl_buf_printf(text, "%s\n", given);
-    else if (gateway->rules == NULL)
-        fl_buf_printf(text, OPEN_RULES);
-    for (size_t i = 0; start == FL_ACCESS_IMPORT && i < fl_rules_count(gateway->rules); i++)
-        fl_document_put_rule(text, fl_rules_at(gateway->rules, i));
-    put_own_settings(text, gateway);
 }
 
 /* --- SetAccess --- */
@@ -119,7 +79,7 @@ static const char *lock_out_fault(const struct fl_document *document,
         return NULL;
     if (!fl_rules_allow_all(document->rules, caller->identity))
         return "would lock you out, because it does not give your identity the rule \"all *\". Let "
-               "another administrator make this change";
+               "another administrator make this change, or make it on a node with --config";
     if (caller->has_sent_secret && !has_secret(document, caller))
         return "would lock you out, because the secret that you use would not be valid. Make this "
                "change with another secret";
@@ -143,11 +103,11 @@ static const char *size_fault(const struct fl_document *document)
 static const char *choose_serials(const struct fl_gateway *gateway, struct fl_document *document,
                                   uint64_t replaces, struct fl_request *request)
 {
-    if (request->access.start == FL_ACCESS_IMPORT)
+    if (replaces == 0 && gateway->document.access == NULL)
         replaces = fl_rules_serial(gateway->rules);
-    else if (request->access.start == FL_ACCESS_CHANGE && replaces == 0 && document->serial == 0)
+    else if (replaces == 0 && document->serial == 0)
         return "has no serial: add the line \"serial N\", with the next number";
-    else if (request->access.start == FL_ACCESS_CHANGE && replaces == 0)
+    else if (replaces == 0)
         replaces = document->serial - 1;
     if (replaces >= FL_RULES_SERIAL_MAX)
         return "would have a serial with more than 18 digits";
@@ -170,8 +130,10 @@ static bool may_edit(const struct fl_gateway *gateway, const struct fl_request *
             fl_outcome_set_text(outcome, outcome->reason, FL_ACCESS_NEEDS_ALL);
         return false;
     }
-    if (request->access.start != FL_ACCESS_CHANGE && gateway->document.access != NULL) {
-        fl_outcome_set_fault(outcome, "start", FL_ACCESS_EXISTS);
+    if (request->access.start != FL_ACCESS_CHANGE && gateway->rules != NULL) {
+        fl_outcome_set_fault(outcome, "start",
+                             gateway->document.access != NULL ? FL_ACCESS_EXISTS
+                                                              : FL_ACCESS_HAS_FILES);
         return false;
     }
     return true;
@@ -192,8 +154,8 @@ struct fl_access_edit *fl_access_edit_new(const struct fl_gateway *gateway,
                                           const Fencelock__V1__SetAccessRequest *message,
                                           struct fl_request *request, struct fl_outcome *outcome)
 {
-    struct fl_str text = fl_str_from(message->document);
-    struct fl_buf first = FL_BUF_INIT;
+    struct fl_str text =
+        fl_str_from(request->access.start == FL_ACCESS_IMPORT ? OPEN_RULES : message->document);
     char why[FL_TEXT_WHY_BYTES];
     struct fl_access_edit *edit;
     const char *fault = why;
@@ -201,13 +163,8 @@ struct fl_access_edit *fl_access_edit_new(const struct fl_gateway *gateway,
     if (!may_edit(gateway, request, outcome))
         return NULL;
     edit = fl_xcalloc(1, sizeof *edit);
-    if (request->access.start != FL_ACCESS_CHANGE) {
-        put_first_document(&first, gateway, request->access.start, message->document);
-        text = fl_buf_str(&first);
-    }
     if (fl_document_parse(text, NULL, &edit->document, why) == FL_OK)
         fault = choose_serials(gateway, &edit->document, message->replaces, request);
-    fl_buf_deinit(&first);
     if (fault == NULL)
         fault = size_fault(&edit->document);
     /* The author of an outdated document must hear that first, and the leader tells it. */

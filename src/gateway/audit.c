@@ -153,14 +153,3 @@ void fl_audit_access(const struct fl_audit *audit, const struct fl_push *change,
     put_text(&out, is_added ? "added" : "removed", line);
     end(audit, &out);
 }
-
-void fl_audit_rules(const struct fl_audit *audit, uint64_t serial, const char *outcome)
-{
-    struct fl_buf line = FL_BUF_INIT;
-
-    if (audit->write == NULL)
-        return;
-    fl_buf_printf(&line, "what=SetRules serial=%llu outcome=%s", (unsigned long long)serial,
-                  outcome);
-    end(audit, &line);
-}

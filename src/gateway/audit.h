@@ -3,7 +3,7 @@
  *     what=ForceRelease who="ada" from="10.1.2.3:50718" name="payout/1" token=17 reason="stuck"
  *     outcome=OK
  *
- * (in one line) for each admin operation, each change of the access rules, and each request that
+ * (in one line) for each admin operation, each change of the access document, and each request that
  * was refused for a missing right or a wrong credential. At most a few refusals a second, so that a
  * client in a loop cannot fill the disk. */
 #ifndef FL_GATEWAY_AUDIT_H
@@ -38,7 +38,5 @@ void fl_audit_tick(struct fl_audit *audit, uint64_t now_ms);
 /* A change of the access document has added or removed this line. */
 void fl_audit_access(const struct fl_audit *audit, const struct fl_push *change, bool is_added,
                      struct fl_str line);
-/* This process sent its access rules to the cluster. */
-void fl_audit_rules(const struct fl_audit *audit, uint64_t serial, const char *outcome);
 
 #endif

@@ -12,17 +12,18 @@
 static const struct fl_credential *find_credential(const struct fl_gateway *gateway,
                                                    const struct fl_caller *caller)
 {
-    return gateway->credentials != NULL ? fl_credentials_find(gateway->credentials, caller->digest)
-                                        : NULL;
+    const struct fl_credentials *credentials = gateway->document.credentials;
+
+    return credentials != NULL ? fl_credentials_find(credentials, caller->digest) : NULL;
 }
 
 /* The import of an open cluster must not shut out the clients that send a secret anyway. */
 bool fl_gateway__ignores_credentials(const struct fl_gateway *gateway)
 {
-    if (gateway->document.access != NULL)
-        return fl_credentials_count(gateway->credentials) == 0 &&
-               fl_rules_allow_all(gateway->rules, FL_STR(""));
-    return gateway->credentials == NULL && gateway->rules == NULL;
+    if (gateway->document.access == NULL)
+        return gateway->rules == NULL;
+    return fl_credentials_count(gateway->document.credentials) == 0 &&
+           fl_rules_allow_all(gateway->rules, FL_STR(""));
 }
 
 /* Returns the text after "Bearer"; empty: none. */
@@ -63,7 +64,8 @@ bool fl_gateway_identify(struct fl_gateway *gateway, const char *peer, const cha
         return true;
     fl_credential_digest(secret_of(authorization), ret_caller->digest);
     credential = find_credential(gateway, ret_caller);
-    if (credential == NULL && !fl_gateway__knows_all_secrets(gateway, outcome))
+    if (credential == NULL && (!fl_gateway__check_ready(gateway, outcome) ||
+                               !fl_gateway__knows_all_secrets(gateway, outcome)))
         return false;
     if (credential == NULL) {
         gateway->n_unknown_credentials++;
@@ -114,19 +116,18 @@ void fl_gateway_set_faces_strangers(struct fl_gateway *gateway, bool faces_stran
     gateway->faces_strangers = faces_strangers;
 }
 
-bool fl_gateway__refuses_anonymous(const struct fl_gateway *gateway)
+static bool refuses_anonymous(const struct fl_gateway *gateway)
 {
-    const struct fl_rules *file = gateway->offer.rules;
-
     return gateway->faces_strangers && gateway->document.access != NULL &&
-           fl_rules_allow_all(gateway->rules, FL_STR("")) &&
-           !(file != NULL && fl_rules_allow_all(file, FL_STR("")));
+           fl_rules_allow_all(gateway->rules, FL_STR(""));
 }
 
-bool fl_gateway__check_stranger(const struct fl_gateway *gateway, const struct fl_caller *caller,
-                                struct fl_outcome *outcome)
+bool fl_gateway__check_open(const struct fl_gateway *gateway, const struct fl_caller *caller,
+                            struct fl_outcome *outcome)
 {
-    if (caller->identity.len != 0 || !fl_gateway__refuses_anonymous(gateway))
+    if (!fl_gateway__check_ready(gateway, outcome))
+        return false;
+    if (caller->identity.len != 0 || !refuses_anonymous(gateway))
         return true;
     if (fl_gateway__check_document(gateway, outcome)) /* or a later one may admit the caller */
         fl_outcome_set_text(
@@ -148,12 +149,10 @@ bool fl_gateway__check_credential(const struct fl_gateway *gateway, const struct
 
     if (fl_is_operator(caller->identity))
         return fl_call_has(type, FL_CALL_ON_ACCESS) || refuse_operator(outcome);
-    if (!keeps && !fl_gateway__check_ready(gateway, outcome))
-        return false;
     /* A lease ID proves a hold, as a session ID does. Its holder must be able to learn of a loss.
      */
-    if (!keeps && type != FL_REQ_EXTEND_LEASE &&
-        !fl_gateway__check_stranger(gateway, caller, outcome))
+    if (!keeps && !(type == FL_REQ_EXTEND_LEASE ? fl_gateway__check_ready(gateway, outcome)
+                                                : fl_gateway__check_open(gateway, caller, outcome)))
         return false;
     if (!caller->has_credential || fl_gateway__ignores_credentials(gateway))
         return true;
@@ -168,7 +167,7 @@ bool fl_gateway__check_credential(const struct fl_gateway *gateway, const struct
         fl_outcome_set(outcome, FL_REASON_CREDENTIAL_EXPIRED);
         return false;
     }
-    if (gateway->document.meter != NULL && caller->peer != NULL)
+    if (caller->peer != NULL)
         fl_team_meter_used(gateway->document.meter, fl_loop_now_ms(gateway->loop), credential->item,
                            caller->peer);
     return true;

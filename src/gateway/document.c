@@ -1,4 +1,4 @@
-/* The cluster's access document, as nodes push it. It replaces this process's own files.
+/* The cluster's access document, as nodes push it.
  *
  * A gateway that has lost its leader may have missed the removal of a secret. It is *current* only
  * while the leader's present link has reported all of its state, and for the time of an election
@@ -72,15 +72,13 @@ void fl_gateway__access_received(void *ctx, const struct fl_push *push)
     if (old.meter != NULL)
         fl_team_meter_report(old.meter, fl_loop_now_ms(gateway->loop), gateway->router);
     fl_gateway__new_hash_key(hash_key);
-    if (gateway->unapplied != NULL)
-        gateway->unapplied->are_files_replaced = true;
     document->access = access;
     document->credentials = fl_credentials_from_access(access, hash_key);
     document->meter = fl_team_meter_new(access, fl_loop_now_ms(gateway->loop));
     if (gateway->fast != NULL)
         fl_fast_sessions_set_access(fl_fast_link_sessions(gateway->fast), access);
     fl_gateway__take_rules(gateway, rules);
-    fl_gateway__use_credentials(gateway);
+    fl_gateway__recheck_callers(gateway);
     document_deinit(&old);
 }
 

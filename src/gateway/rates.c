@@ -22,49 +22,18 @@ struct fl_charge_item {
 };
 
 struct fl_rates {
-    struct fl_rates_config config;
-    struct fl_identity_rate *identities; /* owned; `config` points to them */
     struct fl_hash_key key;
     struct fl_map buckets;
     struct fl_list order; /* oldest use first */
 };
 
-static int compare_identity(const void *key, const void *element)
-{
-    const struct fl_identity_rate *rate = element;
-
-    return fl_str_compare(*(const struct fl_str *)key, fl_str_from(rate->identity));
-}
-
-const struct fl_identity_rate *fl_identity_rate_find(const struct fl_identity_rate *list, size_t n,
-                                                     struct fl_str identity)
-{
-    return n != 0 ? bsearch(&identity, list, n, sizeof *list, compare_identity) : NULL;
-}
-
-struct fl_rates *fl_rates_new(const struct fl_rates_config *config, const uint64_t hash_key[2])
+struct fl_rates *fl_rates_new(const uint64_t hash_key[2])
 {
     struct fl_rates *rates = fl_xcalloc(1, sizeof *rates);
 
-    fl_rates_configure(rates, config);
     rates->key = (struct fl_hash_key){hash_key[0], hash_key[1]};
     fl_list_init(&rates->order);
     return rates;
-}
-
-void fl_rates_configure(struct fl_rates *rates, const struct fl_rates_config *config)
-{
-    size_t size = config->n_identities * sizeof *config->identities;
-
-    free(rates->identities);
-    rates->identities = size != 0 ? fl_xmemdup(config->identities, size) : NULL;
-    rates->config = *config;
-    rates->config.identities = rates->identities;
-}
-
-const struct fl_rates_config *fl_rates_config(const struct fl_rates *rates)
-{
-    return &rates->config;
 }
 
 static void bucket_free(struct fl_rates *rates, struct bucket *bucket)
@@ -81,7 +50,6 @@ void fl_rates_free(struct fl_rates *rates)
     FL_LIST_EACH(at, &rates->order)
     bucket_free(rates, FL_CONTAINER_OF(at, struct bucket, in_order));
     fl_map_deinit(&rates->buckets);
-    free(rates->identities);
     free(rates);
 }
 
@@ -110,21 +78,6 @@ static struct bucket *bucket_of(struct fl_rates *rates, uint64_t now_ms, uint64_
     return bucket;
 }
 
-bool fl_rates_are_on(const struct fl_rates *rates, enum fl_rate_kind kind)
-{
-    return rates->config.per_s[kind] != 0;
-}
-
-static const struct fl_identity_rate *own_rate(const struct fl_rates *rates, struct fl_str identity)
-{
-    return fl_identity_rate_find(rates->identities, rates->config.n_identities, identity);
-}
-
-enum fl_rate_kind fl_rates_kind_of(const struct fl_rates *rates, struct fl_str identity)
-{
-    return own_rate(rates, identity) != NULL ? FL_RATE_IDENTITY : FL_RATE_CLIENT;
-}
-
 static void charge_add(struct fl_charge *charge, uint64_t hash, unsigned n)
 {
     if (charge->n % 2 == 0) /* most requests have two items: their client and their name */
@@ -133,16 +86,7 @@ static void charge_add(struct fl_charge *charge, uint64_t hash, unsigned n)
 }
 
 uint32_t fl_rates_take(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
-                       struct fl_str who, unsigned n, struct fl_charge *charge)
-{
-    const struct fl_identity_rate *own = kind == FL_RATE_IDENTITY ? own_rate(rates, who) : NULL;
-
-    return fl_rates_take_at(rates, now_ms, kind, who,
-                            own != NULL ? own->per_s : rates->config.per_s[kind], n, charge);
-}
-
-uint32_t fl_rates_take_at(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
-                          struct fl_str who, uint32_t per_s, unsigned n, struct fl_charge *charge)
+                       struct fl_str who, uint32_t per_s, unsigned n, struct fl_charge *charge)
 {
     int64_t rate = per_s;
     int64_t full = rate * 1000 * FL_RATES_BURST_S;

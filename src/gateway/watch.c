@@ -218,21 +218,6 @@ static bool on_caught_up(struct fl_watch *watch, const struct fl_push *push)
     return is_first;
 }
 
-/* The leader keeps sending events while it has the rule. */
-static bool end_if_withdrawn(struct fl_watch *watch)
-{
-    const struct fl_request request = {.type = FL_REQ_WATCH,
-                                       .identity = watch->base.caller.identity,
-                                       .name = fl_str_from(watch->name),
-                                       .is_prefix = watch->is_prefix};
-    struct fl_outcome outcome;
-
-    if (!fl_gateway__is_withdrawn(watch->gateway, &request, &outcome))
-        return false;
-    watch_finish(watch, &outcome.status);
-    return true;
-}
-
 static void on_pushed(struct fl_routed_request *routed, const struct fl_push *push)
 {
     struct fl_watch *watch = FL_CONTAINER_OF(routed, struct fl_watch, routed);
@@ -241,7 +226,7 @@ static void on_pushed(struct fl_routed_request *routed, const struct fl_push *pu
 
     watch->n_received++;
     request_more(watch);
-    if (is_new && !end_if_withdrawn(watch))
+    if (is_new)
         send_event(watch, push); /* may end the watch */
 }
 

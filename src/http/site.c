@@ -601,29 +601,31 @@ static const char *why_not_ready(const struct fl_site *site, const struct fl_fig
 
     fl_gateway_stats(site->gateway, &stats);
     if (stats.is_removed)
-        return REMOVED_TEXT "\n";
+        return REMOVED_TEXT;
     if (!stats.has_leader)
-        return "no leader can be reached\n";
+        return "no leader can be reached";
     if (stats.is_stopping)
-        return "stopping\n";
+        return "stopping";
+    if (fl_gateway_why_closed(site->gateway) != NULL)
+        return fl_gateway_why_closed(site->gateway);
     if (figures == NULL && site->figures != NULL)
-        return "the event loop of this node hangs\n";
+        return "the event loop of this node hangs";
     if (figures != NULL && figures->is_renewed)
-        return "this node cannot vote yet: it is new, or is being rebuilt after losing its data\n";
+        return "this node cannot vote yet: it is new, or is being rebuilt after losing its data";
     if (site->take_figures != NULL && (figures == NULL || !figures->has_caught_up))
         return "this node has not caught up with the leader yet: if this lasts, check that it is "
-               "still a member (fencelock node ls), and that the leader reaches its peer port\n";
+               "still a member (fencelock node ls), and that the leader reaches its peer port";
     if (figures != NULL && figures->awaits_voters)
         return "this node has just started, and is not yet connected with every other voter: a DNS "
-               "cache may still have an old address\n";
+               "cache may still have an old address";
     if (figures != NULL && figures->only_others_grant)
         return "the other clusters have not confirmed to this node that its cluster was not "
                "replaced (confirm_placement): if this lasts, restart no other node, and see this "
-               "node's log\n";
+               "node's log";
     /* Without a majority that writes, clients need each node for heartbeats and releases. */
     if (figures != NULL && figures->only_others_write)
-        return figures->is_disk_full ? "the disk of this node is full\n"
-                                     : "the disk of this node hangs\n";
+        return figures->is_disk_full ? "the disk of this node is full"
+                                     : "the disk of this node hangs";
     return NULL;
 }
 
@@ -631,11 +633,14 @@ static void serve_readyz(struct fl_site *site, struct fl_http_exchange *x)
 {
     const char *why = why_not_ready(site, figures_of(site));
     struct fl_gateway_stats stats;
-    char leader[64];
+    char text[512];
 
     fl_gateway_stats(site->gateway, &stats);
-    snprintf(leader, sizeof leader, "node %llu leads\n", (unsigned long long)stats.leader_id);
-    reply_text(x, why != NULL ? 503 : 200, why != NULL ? why : leader);
+    if (why != NULL)
+        snprintf(text, sizeof text, "%s\n", why);
+    else
+        snprintf(text, sizeof text, "node %llu leads\n", (unsigned long long)stats.leader_id);
+    reply_text(x, why != NULL ? 503 : 200, text);
 }
 
 /* --- Metrics --- */

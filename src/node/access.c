@@ -67,16 +67,13 @@ static bool has_clients(const struct fl_node *node)
 /* True: refused, because the cluster cannot begin to use a document in this way. */
 static bool refuses_start(struct fl_node *node, struct link *link, const struct fl_request *request)
 {
-    const struct fl_rules *rules = fl_machine_rules(node->machine);
+    bool has_files = fl_machine_rules(node->machine) != NULL || fl_node__has_access_settings(node);
     const char *field = "start", *why = NULL;
-    char difference[FL_DIFFERENCE_BYTES];
 
-    if (request->access.start == FL_ACCESS_CHANGE) {
-        field = "document";
-        why = "cannot be changed, because the cluster has none yet: run `fencelock access import`";
-    } else if (request->access.start == FL_ACCESS_NEW && (rules != NULL || has_clients(node))) {
-        why = "is only for a new cluster, and this one has rules or clients: run `fencelock "
-              "access import`";
+    if (request->access.start != FL_ACCESS_CHANGE && has_files) {
+        why = FL_ACCESS_HAS_FILES;
+    } else if (request->access.start == FL_ACCESS_NEW && has_clients(node)) {
+        why = "is only for a new cluster, and this one has clients: run `fencelock access import`";
     } else if (node->supported_level < FL_ACCESS_LEVEL) {
         field = "level";
         why = "7 is needed for an access document: upgrade all nodes, and start those that are "
@@ -84,27 +81,10 @@ static bool refuses_start(struct fl_node *node, struct link *link, const struct 
     } else if (has_old_gateway(node)) {
         field = "level";
         why = "7 is needed for an access document: upgrade or stop all gateways of older releases";
-    } else if (fl_node__import_is_ambiguous(node, difference)) {
-        why = difference;
     }
     if (why != NULL)
         fl_node__refuse_invalid(node, link, request, field, why);
     return why != NULL;
-}
-
-/* Only nodes have all the quotas, so the leader adds them to the gateway's secrets and rates. */
-static void add_quotas(const struct fl_node *node, struct fl_buf *items)
-{
-    const struct fl_quotas *quotas = &node->quotas.limits;
-    const struct fl_access_item defaults[] = {
-        {.limit = FL_TEAM_SESSIONS, .value = quotas->client_sessions},
-        {.limit = FL_TEAM_HOLDS, .value = quotas->client_holds},
-        {.limit = FL_TEAM_WAITS, .value = quotas->client_waits},
-    };
-
-    for (size_t i = 0; i < FL_ARRAY_LEN(defaults); i++)
-        if (defaults[i].value != 0)
-            fl_access_item_put(items, &defaults[i]);
 }
 
 /* --- Any document --- */
@@ -117,17 +97,6 @@ static bool is_in_force(const struct fl_node *node, const struct fl_command *com
     return access != NULL && command->serial == fl_rules_serial(rules) &&
            fl_str_equal(command->rules, fl_rules_bytes(rules)) &&
            fl_str_equal(command->items, fl_access_bytes(access));
-}
-
-/* A rules file can also add rules without a new serial. */
-static bool is_stale(const struct fl_node *node, const struct fl_request *request)
-{
-    const struct fl_rules *rules = fl_machine_rules(node->machine);
-
-    if (request->access.replaces != fl_rules_serial(rules))
-        return true;
-    return request->access.start == FL_ACCESS_IMPORT && rules != NULL &&
-           !fl_str_equal(request->access.rules, fl_rules_bytes(rules));
 }
 
 static void change_access(struct fl_node *node, struct link *link, const struct fl_request *request,
@@ -145,11 +114,9 @@ static void change_access(struct fl_node *node, struct link *link, const struct 
         fl_node__refuse_invalid(node, link, request, "start", FL_ACCESS_EXISTS);
     } else if (is_first && refuses_start(node, link, request)) {
         return;
-    } else if (is_stale(node, request)) {
+    } else if (request->access.replaces != fl_rules_serial(fl_machine_rules(node->machine))) {
         reply.answer = FL_ANS_OLD_RULES;
         fl_node__send_reply(node, link, &reply);
-    } else if (is_first && fl_node__batches_have(node, FL_CMD_SET_RULES)) {
-        fl_node__refuse(node, link, request, FL_REPLY_BUSY);
     } else if (request->access.is_dry_run) {
         fl_node__send_reply(node, link, &reply);
     } else {
@@ -166,19 +133,28 @@ FL_SERVE(set_access)
         .rules = request->access.rules,
         .actor = fl_is_operator(request->identity) ? FL_STR("the peer port") : request->identity,
         .reason = request->access.address};
-    struct fl_buf items = FL_BUF_INIT;
-    struct fl_access *access = NULL;
+    struct fl_access *access;
 
-    fl_buf_put(&items, request->access.items.data, request->access.items.len);
-    if (request->access.start != FL_ACCESS_CHANGE)
-        add_quotas(node, &items);
-    if (fl_access_new(NULL, fl_buf_str(&items), &access) == FL_OK) {
-        command.items = fl_access_bytes(access);
-        change_access(node, link, request, &command);
-    } else {
-        fl_node__refuse_invalid(node, link, request, "document",
-                                "has a limit that the nodes' options also set");
+    if (fl_access_new(NULL, request->access.items, &access) < 0) {
+        fl_node__refuse_invalid(node, link, request, "document", "has an invalid secret or limit");
+        return;
     }
+    command.items = fl_access_bytes(access);
+    change_access(node, link, request, &command);
     fl_access_free(access);
-    fl_buf_deinit(&items);
+}
+
+/* A gateway of 0.13.0 offers its rules file at each start. It must hear whether those rules are in
+ * force, but it can no longer change them. */
+FL_SERVE(set_rules)
+{
+    const struct fl_rules *rules = fl_machine_rules(node->machine);
+    bool are_equal = rules != NULL && request->rules.serial == fl_rules_serial(rules) &&
+                     fl_str_equal(request->rules.bytes, fl_rules_bytes(rules));
+
+    fl_node__send_reply(node, link,
+                        &(struct fl_reply){.tag = request->tag,
+                                           .request_type = request->type,
+                                           .index = node->applied_index,
+                                           .answer = are_equal ? FL_ANS_OK : FL_ANS_OLD_RULES});
 }

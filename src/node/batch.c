@@ -161,16 +161,6 @@ static bool batch_has(const struct batch *batch, enum fl_command_type type)
     return false;
 }
 
-bool fl_node__batches_have(const struct fl_node *node, enum fl_command_type type)
-{
-    FL_LIST_EACH(at, &node->batches)
-    {
-        if (batch_has(FL_CONTAINER_OF(at, struct batch, in_node), type))
-            return true;
-    }
-    return false;
-}
-
 /* Encodes the batch with the present time into node->entry. */
 static void write_entry(struct fl_node *node, const struct batch *batch)
 {

@@ -15,7 +15,6 @@
 
 /* 0: no limit. */
 struct fl_quotas {
-    uint32_t client_sessions, client_holds, client_waits;
     uint32_t name_waits;   /* maximum length of a queue */
     uint32_t lease_max_ms; /* the leader writes it into the state, which checks it; 0: not set */
     struct fl_quota_prefix {
@@ -42,9 +41,9 @@ struct fl_quota_refusal {
 bool fl_quota_is_full(enum fl_quota_kind kind, uint64_t used, uint32_t max, const char *prefix,
                       struct fl_quota_refusal *ret_refusal);
 /* The same for the sessions, holds, waits or watches of a client. The access document has these
- * quotas. If `access` is NULL, the options have them. */
-bool fl_quota_of_client_is_full(const struct fl_quotas *quotas, const struct fl_access *access,
-                                struct fl_user client, enum fl_team_limit limit, uint64_t used,
+ * quotas, and may be NULL. */
+bool fl_quota_of_client_is_full(const struct fl_access *access, struct fl_user client,
+                                enum fl_team_limit limit, uint64_t used,
                                 struct fl_quota_refusal *ret_refusal);
 /* Whether any quota on sessions or locks is set. */
 bool fl_quotas_are_on(const struct fl_quotas *quotas, const struct fl_access *access);

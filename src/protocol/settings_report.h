@@ -1,6 +1,5 @@
-/* Credentials and limits that come from a process's own files must be the same in the whole
- * cluster. So each gateway reports a digest of each such setting to the nodes, which compare them.
- * The access document replaces most of these settings. */
+/* The limits that are options of a process must be the same in the whole cluster. So each gateway
+ * reports a digest of each such setting to the nodes, which compare them. */
 #ifndef FL_PROTOCOL_SETTINGS_REPORT_H
 #define FL_PROTOCOL_SETTINGS_REPORT_H
 
@@ -8,14 +7,6 @@
 
 /* The digests are sent in this order, so add new settings at the end. */
 enum fl_setting {
-    FL_SETTING_RULES,
-    FL_SETTING_CREDENTIALS,
-    FL_SETTING_CLIENT_ACQUIRES,
-    FL_SETTING_IDENTITY_ACQUIRES,
-    FL_SETTING_CLIENT_QUERIES,
-    FL_SETTING_CLIENT_SESSIONS,
-    FL_SETTING_CLIENT_HOLDS,
-    FL_SETTING_CLIENT_WAITS,
     FL_SETTING_NAME_ACQUIRES,
     FL_SETTING_NAME_WAITS,
     FL_SETTING_PREFIX_HOLDS,
@@ -32,14 +23,9 @@ extern const char *const fl_setting_names[FL_SETTINGS];
 
 struct fl_settings_report {
     uint64_t digests[FL_SETTINGS];
-    /* Its rules or credentials were edited, and the edit is not in force. */
-    bool has_unapplied_edit;
+    /* The process runs 0.13.0, and has rules, credentials or limits for clients in its settings. */
+    bool has_access_settings;
 };
-
-static inline bool fl_setting_is_in_document(enum fl_setting setting)
-{
-    return setting <= FL_SETTING_CLIENT_WAITS;
-}
 
 void fl_settings_report_put(struct fl_buf *buf, const struct fl_settings_report *report);
 /* Ignores the settings of a later release. Those that the bytes lack are FL_SETTING_UNUSED. */

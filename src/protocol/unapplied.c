@@ -2,7 +2,6 @@
 
 const char *const fl_unapplied_names[FL_UNAPPLIED_KINDS] = {
     [FL_UNAPPLIED_SETTINGS] = "settings",
-    [FL_UNAPPLIED_RULES] = "rules",
     [FL_UNAPPLIED_TLS] = "tls",
     [FL_UNAPPLIED_CERTIFICATE] = "certificate",
 };

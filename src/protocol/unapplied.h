@@ -9,7 +9,6 @@
 
 enum fl_unapplied_kind {
     FL_UNAPPLIED_SETTINGS,    /* the last reload failed */
-    FL_UNAPPLIED_RULES,       /* the cluster refused the rules file */
     FL_UNAPPLIED_TLS,         /* new TLS files are invalid */
     FL_UNAPPLIED_CERTIFICATE, /* other nodes refuse the certificate in use */
     FL_UNAPPLIED_KINDS
@@ -21,7 +20,6 @@ extern const char *const fl_unapplied_names[FL_UNAPPLIED_KINDS];
 /* Each flag is written by only one thread. Any thread may read the flags. */
 struct fl_unapplied {
     _Atomic bool has[FL_UNAPPLIED_KINDS];
-    _Atomic bool are_files_replaced; /* the rules and the credentials, by an access document */
 };
 
 /* Returns the names of the kinds whose flags are set. `unapplied` may be NULL. */

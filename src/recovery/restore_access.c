@@ -65,27 +65,37 @@ static int refuse_without_document(char *why)
     return FL_E_INVALID;
 }
 
+static int refuse_without_choice(bool has_document, char *why)
+{
+    snprintf(
+        why, WHY_BYTES, "%s",
+        has_document
+            ? "this data has an access document, so secrets and rights that were removed since "
+              "would work again; nothing was changed. Add --access FILE with today's document, "
+              "--access no-secrets to keep only the old rights and limits, or --access backup to "
+              "keep it all"
+            : "this data has rules from a file, but no access document, so the new cluster "
+              "would admit no client; nothing was changed. Add --access FILE with a document, "
+              "such as the old files of rules and credentials joined, --access no-secrets to "
+              "make a document of the old rules, or --access backup to run `fencelock access "
+              "apply` later");
+    return FL_E_INVALID;
+}
+
 int fl_restore_access(const struct fl_restore *restore, struct fl_restore_source *source, char *why)
 {
-    bool has_document = fl_machine_access(source->machine) != NULL;
+    bool has_rules = fl_machine_rules(source->machine) != NULL;
 
-    if (restore->access == NULL && has_document) {
-        snprintf(
-            why, WHY_BYTES,
-            "this data has an access document, so secrets and rights that were removed since "
-            "would work again; nothing was changed. Add --access FILE with today's document, "
-            "--access no-secrets to keep only the old rights and limits, or --access backup to "
-            "keep it all");
-        return FL_E_INVALID;
-    }
+    if (restore->access == NULL && has_rules)
+        return refuse_without_choice(fl_machine_access(source->machine) != NULL, why);
     if (restore->access == NULL || strcmp(restore->access, "backup") == 0)
-        return has_document || !restore->needs_document ? FL_OK : refuse_without_document(why);
+        return has_rules || !restore->needs_document ? FL_OK : refuse_without_document(why);
     if (strcmp(restore->access, "no-secrets") != 0)
         return use_file(restore->access, source, why);
-    if (!has_document) {
+    if (!has_rules) {
         snprintf(why, WHY_BYTES,
-                 "this data has no access document, so the nodes' credentials files would decide "
-                 "which secrets work; nothing was changed. Pass --access FILE with a document");
+                 "this data has no access document, and so no rights to keep; nothing was changed. "
+                 "Pass --access FILE with a document, or no --access for an open cluster");
         return FL_E_INVALID;
     }
     remove_secrets(source);

@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { startCluster, stopCluster } from "./cluster.mjs";
+import { secure, startCluster, stopCluster } from "./cluster.mjs";
 import { launch } from "./launch.mjs";
 import { fits, newPage, sees, shoot, signIn, text, until, withAnswers, wrapped } from "./pages.mjs";
 
@@ -87,11 +87,11 @@ async function theFirstScreenShowsWhatIsStuck(page) {
 
 async function theBusiestClientsAreShownAsText(page) {
   await sees(page, "payout-worker-0", "#clients");
-  const flooder = { client: HOSTILE, is_identity: true, acquires: 2500, refused: [{ limit: "identity_acquires", count: 2430 }] };
+  const flooder = { client: HOSTILE, is_identity: true, acquires: 2500, refused: [{ limit: "client_acquires", count: 2430 }] };
   const change = (list) => Object.assign(list, { counted_for_ms: 5000, clients: [flooder, ...list.clients] });
   await withAnswers(page, "AdminService/ListBusyClients", change, async () => {
     await sees(page, HOSTILE, "#clients");
-    assert.match(await text(page, "#clients"), /identity\s+500\s+486 by identity_acquires.*directly from Redis are not counted/s);
+    assert.match(await text(page, "#clients"), /identity\s+500\s+486 by client_acquires.*directly from Redis are not counted/s);
     assert.equal(await page.locator("#clients img").count(), 0);
     await shoot(page, "busiest-clients");
   });
@@ -432,14 +432,10 @@ async function countingLosses(desktop, phone) {
 
 // Starts a cluster with access rules and one held lock. Returns the credentials too.
 async function startSecured(dir) {
-  const file = (name) => join(dir, name), secrets = {};
-  for (const who of ["worker", "reader", "team", "ops"]) {
-    secrets[who] = execFileSync(TOOL, ["credential", who, "--add", file("credentials")], { encoding: "utf8" }).trim();
-    writeFileSync(file(`${who}.secret`), secrets[who]);
-  }
-  writeFileSync(file("rules"), "serial 1\nworker acquire *\nreader read *\nteam read team/*\nops all *\n");
-  const cluster = await startCluster({ FENCELOCK_CREDENTIALS: file("credentials"), FENCELOCK_RULES: file("rules"),
-    FENCELOCK_AUDIT_LOG: file("audit"), FENCELOCK_CREDENTIAL_FILE: file("ops.secret"), FENCELOCK_ZONE: "a" });
+  const file = (name) => join(dir, name);
+  const cluster = await startCluster({ FENCELOCK_AUDIT_LOG: file("audit"), FENCELOCK_ZONE: "a" });
+  const secrets = secure(cluster, "worker acquire *\nreader read *\nteam read team/*\nops all *", ["worker", "reader", "team", "ops"]);
+  for (const who of Object.keys(secrets)) writeFileSync(file(`${who}.secret`), secrets[who]);
   const origin = `http://${cluster.nodes[0].http}`;
   secret = secrets.worker;
   await acquire(origin, await open(origin, "settler"), "invoice/1");

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
-import { startCluster, stopCluster } from "./cluster.mjs";
+import { secure, startCluster, stopCluster } from "./cluster.mjs";
 import { launch } from "./launch.mjs";
 import { fits, newPage, sees, shoot, signIn, text, until, withAnswers, wrapped } from "./pages.mjs";
 
@@ -26,15 +26,11 @@ class Stage {
 
   async start({ rules, options = [] } = {}) {
     const file = (name) => join(this.#dir, name);
-    if (rules) {
-      for (const who of ["ops", "payout", "billing", "worker"]) this.secrets[who] = await tool(["credential", who, "--add", file("credentials")]);
-      writeFileSync(file("rules"), `serial 1\n${rules}`);
-      writeFileSync(file("ops.secret"), this.secrets.ops);
-    }
-    this.cluster = await startCluster(rules &&
-      { FENCELOCK_CREDENTIALS: file("credentials"), FENCELOCK_RULES: file("rules"), FENCELOCK_CREDENTIAL_FILE: file("ops.secret") }, 1, options);
+    this.cluster = await startCluster({}, 1, options);
     this.origin = `http://${this.cluster.nodes[0].http}`;
-    if (rules) await this.administer("access", "import");
+    if (!rules) return;
+    this.secrets = secure(this.cluster, rules, ["ops", "payout", "billing", "worker"]);
+    writeFileSync(file("ops.secret"), this.secrets.ops);
   }
 
   async stop() {

@@ -246,13 +246,10 @@ class Gateway(unittest.TestCase):
             self.assertEqual(error_of(lambda: bed.lock(1).Acquire(session_id=session, name="list", tier=FAST))[1], "FAST_TIER_FAILED")
 
     def test_a_list_omits_names_without_read_access(self):
-        rules = self.enterContext(tempfile.NamedTemporaryFile("w"))
-        rules.write("serial 1\nanonymous read open/\n")
-        rules.flush()
         redis = self.enterContext(Redis())
         for name in ("open/1", "secret/1"):
             redis("SET", LOCK + name, "1 c_1 1 7 60000 0 somebody", "PX", 60000)
-        with Bed(nodes=1, options=["--redis", redis.address, "--rules", rules.name]) as bed:
+        with Bed(nodes=1, options=["--redis", redis.address], access=["anonymous read open/"]) as bed:
             self.assertEqual([item.name for item in self.listed(bed, "")[0]], ["open/1"])
             self.assertEqual(error_of(lambda: self.listed(bed, "secret/"))[0], grpc.StatusCode.UNAUTHENTICATED)
 

@@ -11,7 +11,6 @@ fuzz_harnesses = {
     'certificate': [[net_dep, core_dep], []],
     'client_channel': [[rpc_dep], files('wires.c')],
     'client_session': [[client_threads_dep, rpc_dep], files('messages.c')],
-    'credentials': [[gateway_dep], []],
     'document': [[access_dep], []],
     'grpc': [[http_dep], fuzz_service],
     'http': [[http_dep], fuzz_service],

@@ -1,8 +1,8 @@
-/* The operator's file of rules, and rules as the log has them: one content, one encoding. */
+/* Rules as the log has them: one content, one encoding. */
 #include "fuzz.h"
 
-#include "access/rules_file.h"
 #include "base/error.h"
+#include "core/rules.h"
 
 static bool visit(void *ctx, struct fl_str prefix)
 {
@@ -29,12 +29,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fl_str text = {(const char *)data, size};
     struct fl_rules *rules;
-    char why[256] = "";
 
-    if (fl_rules_parse(text, &rules, why) == FL_OK)
-        use(rules);
-    else
-        FL_REQUIRE(why[0] != '\0' && memchr(why, '\0', sizeof why) != NULL);
     if (fl_rules_new(1, text, &rules) == FL_OK)
         use(rules);
     return 0;
@@ -42,7 +37,5 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 void fuzz_seeds(void)
 {
-    fuzz_seed_text("serial 7\npayments acquire,read,watch a/\nteam-* read \"shared things/\"\n"
-                   "anonymous read status/ # open\nops all *\n");
     fuzz_seed("\x1f\x01\x03ops\x00\x03\x00\x08payments\x07payout/", 26);
 }

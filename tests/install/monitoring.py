@@ -49,7 +49,6 @@ class NeedsAnOperator(unittest.TestCase):
         ("REDIS_NOT_SHARED", "redis_not_shared", 1, "gateways do not share one Redis"),
         ("FILES_NOT_APPLIED", "files_not_applied", 1, "changed files are not applied"),
         ("SETTINGS_DIFFER", "settings_differing", 1, "settings differ"),
-        ("SETTINGS_IGNORED", "settings_ignored", 1, "settings are ignored"),
         ("CERTIFICATE_EXPIRES", "certificate_expires_soon", 1, "a certificate expires"),
         ("REVOCATION_LIST_EXPIRES", "revocation_list_expires_soon", 1, "a revocation list expires"),
     ]

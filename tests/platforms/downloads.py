@@ -271,11 +271,12 @@ class Programs(Download):
             self.assertEqual(output(self.program("fencelock"), "run", "L", "--timeout", "60s", "--", script, "a $b",
                                     env=cluster.env), "L,a $b")
 
-    def test_the_daemon_reads_the_expiry_of_a_credential(self):
+    def test_the_cli_reads_the_expiry_of_a_credential(self):
         work = self.directory()
-        output(self.program("fencelock"), "credential", "ops", "--days", "90", "--add", work / "credentials")
-        output(self.program("fencelockd"), "--check-config", "--credentials", work / "credentials",
-               "--node-id", "1", "--peer", "1=127.0.0.1:3363", "--dir", work / "data")
+        (work / "access").write_text("serial 1\nops all *\n")
+        output(self.program("fencelock"), "credential", "ops", "--days", "90", "--add", work / "access")
+        run(self.program("fencelock"), "access", "apply", work / "access", "--endpoints=127.0.0.1:1", "--timeout=100ms",
+            code=69)  # an invalid document gives 64
 
 
 if __name__ == "__main__":

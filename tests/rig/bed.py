@@ -14,6 +14,7 @@ import sys
 import tempfile
 import time
 
+from .access import apply_access, change_access
 from .daemon import Daemon
 from .netbox import TRUSTING, Netbox
 from .paths import DAEMON, MEMORY, TOOL
@@ -33,13 +34,15 @@ class Node:
 
 
 class Bed:
-    def __init__(self, nodes=5, netbox=False, client_hosts=1, options=(), certs=None, http=False, directory=None):
+    def __init__(self, nodes=5, netbox=False, client_hosts=1, options=(), certs=None, http=False, directory=None,
+                 access=()):
         """With `certs` (certs.py) everybody speaks TLS, and clients are "tester". `http`: each node has that port.
-        The data goes into a new folder in `directory`."""
+        The data goes into a new folder in `directory`. `access` has the lines of the first access document."""
         # Short: netbox's socket lies in it.
         self.dir = tempfile.mkdtemp(prefix="fl-bed-", dir=directory)
         self.is_temporary = directory == MEMORY  # its nodes get the marker of src/base/temporary_marker.h
-        self.options = list(options)
+        self.access = list(access)
+        self.options = [*options, "--rules=cluster"] if access else list(options)
         self.own_options = {}  # beside those, by node
         self.credential = None  # of our own calls
         self.is_kept = False
@@ -74,6 +77,8 @@ class Bed:
         try:
             for i in self.nodes:
                 self.start(i, "--bootstrap")
+            if self.access:
+                self.apply(*self.access)
             self.leader()
             for i in self.nodes:
                 if "--redis" in (*self.options, *self.own_options.get(i, [])) and not self.box:
@@ -115,6 +120,18 @@ class Bed:
 
     def cluster_options(self):
         return ["--cluster", "bed", *(word for i in self.nodes for word in ("--peer", f"{i}={self.peer(i)}"))]
+
+    def peer_port_options(self):
+        """With these, `fencelock access` and `fencelock team` need no secret."""
+        return [*self.cluster_options(), *(self.certs.node_options(1, self.nodes) if self.certs else [])]
+
+    def apply(self, *lines):
+        """Replaces the access document, and waits until each running node uses it."""
+        if self.programs and not any("using the access document" in self.log(i) for i in self.nodes):
+            change_access("import", *self.peer_port_options())  # 0.13.0 cannot apply a first document
+        serial = apply_access(self.peer_port_options(), *lines)
+        for i in self.alive():
+            self.nodes[i].process.await_log(f"using the access document with serial {serial}")
 
     def spawn(self, i, *more):
         """Starts the process and does not wait for it."""

@@ -14,6 +14,7 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from .access import secret_line
 from .bed import Bed
 from .certs import Certs
 from .files import replace_file
@@ -23,17 +24,9 @@ from .processes import environment, tool
 if TYPE_CHECKING:
     from .calls import Stub
 
-LIMITS = {
-    "client_acquires": "1000",
-    "identity_acquires": "reports=50",
-    "name_acquires": "20",
-    "client_queries": "100",
-    "client_sessions": "500",
-    "client_holds": "100000",
-    "client_waits": "10000",
-    "name_waits": "10000",
-    "lease_max": "1h",
-}
+OPTIONS = {"name_acquires": "20", "name_waits": "10000", "lease_max": "1h"}
+LIMITS = {"acquires": "1000", "queries": "100", "sessions": "500", "holds": "100000", "waits": "10000"}  # of each client
+REPORTS_ACQUIRES = "50"  # of the team "reports"
 PREFIX_HOLDS = 50000
 
 
@@ -59,16 +52,23 @@ class Production(contextlib.ExitStack):
         for team, secret in self.secrets.items():
             replace_file(f"{self.dir}/{team}.secret", secret)
             os.chmod(f"{self.dir}/{team}.secret", 0o600)
-        replace_file(f"{self.dir}/rules", "serial 1", "tester all *",
-                     *(f"{team} acquire,read,watch {prefix}" for team, prefix in teams.items()))
+        self.rules = ["tester all *", *(f"{team} acquire,read,watch {prefix}" for team, prefix in teams.items())]
+
+    def document(self, reports_acquires: str = REPORTS_ACQUIRES, **limits: str) -> list[str]:
+        return [*self.rules, *(secret_line(team, secret) for team, secret in self.secrets.items()),
+                *(f"* limit {name}={value}" for name, value in (LIMITS | limits).items()),
+                *([f"reports limit acquires={reports_acquires}"] if "reports" in self.teams else [])]
+
+    def options(self, **changed: str) -> list[str]:
+        return [*(f"--{name.replace('_', '-')}={value}" for name, value in (OPTIONS | changed).items()),
+                *(f"--prefix-holds={prefix}={PREFIX_HOLDS}" for prefix in self.teams.values())]
 
     def start(self, nodes: int = 3, program: str = DAEMON, **limits: str) -> Bed:
-        """A running cluster. `limits` replace those of LIMITS."""
-        options = [f"--{name.replace('_', '-')}={value}" for name, value in (LIMITS | limits).items()]
-        options += [f"--prefix-holds={prefix}={PREFIX_HOLDS}" for prefix in self.teams.values()]
-        options += [f"--{name}={self.dir}/{name}" for name in ("credentials", "rules")]
-        bed = Bed(nodes=nodes, certs=self.certs, options=options)
-        bed.programs = dict.fromkeys(bed.nodes, program)
+        """A running cluster. `limits` replace those of OPTIONS and LIMITS, and `reports_acquires`."""
+        options = {name: limits.pop(name) for name in OPTIONS if name in limits}
+        bed = Bed(nodes=nodes, certs=self.certs, options=self.options(**options), access=self.document(**limits))
+        if program != DAEMON:
+            bed.programs = dict.fromkeys(bed.nodes, program)
         return self.enter_context(bed)
 
     def environment(self, bed: Bed, team: str) -> dict[str, str]:

@@ -1,5 +1,5 @@
-/* `fencelock credential`: creates a bearer token for an identity, and its line for the credentials
- * file. */
+/* `fencelock credential`: creates a bearer token for an identity, and its line for the access
+ * document. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -18,23 +18,26 @@
 #include "cli/sync.h"
 #include "cli/teams/secret.h"
 
-/* The largest credentials file that a node reads. */
-#define FILE_BYTES_MAX (32u * 1024 * 1024)
-
-/* Whether the file has lines, but no hash. Another line would ruin a secret or a rules file. */
+/* Whether the file has lines, but neither a hash nor a rule. Another line would ruin a secret. */
 static bool is_other_file(const char *path)
 {
     struct fl_buf content = FL_BUF_INIT;
     char why[FL_FILE_WHY_BYTES];
     bool has_line = false, has_hash = false;
     struct stat status;
+    struct fl_document document;
     struct fl_text text;
 
     if (stat(path, &status) < 0 || !S_ISREG(status.st_mode))
         return false;
-    if (fl_file_read(path, FILE_BYTES_MAX, &content, why) == FL_E_TOO_BIG) {
+    if (fl_file_read(path, FL_ACCESS_BYTES_MAX, &content, why) == FL_E_TOO_BIG) {
         fl_buf_deinit(&content);
         return true;
+    }
+    if (fl_document_parse(fl_buf_str(&content), NULL, &document, why) == FL_OK) {
+        fl_document_deinit(&document);
+        fl_buf_deinit(&content);
+        return false;
     }
     fl_text_init(&text, fl_buf_str(&content), NULL);
     while (!has_hash && fl_text_next_line(&text)) {
@@ -58,9 +61,9 @@ static int add_line(int file, const char *line)
         (fsync(file) == 0 || errno == EINVAL))
         return 0;
     error = errno;
-    /* Nodes refuse a file with half a line. */
+    /* A document with half a line is invalid. */
     if (lseek(file, 0, SEEK_END) > size && ftruncate(file, size) != 0)
-        cli_error("the last line of the credentials file is incomplete: delete that line");
+        cli_error("the last line of the file is incomplete: delete that line");
     return error;
 }
 
@@ -84,7 +87,7 @@ static int make(const struct cli_common *common, const char *identity, uint64_t 
         puts(secret);
     else
         printf("Secret credential of %s:\n  %s\n"
-               "Line for the access document, or for each credentials file:\n  %s\n",
+               "Line for the access document:\n  %s\n",
                identity, secret, line);
     error = cli_secret_sync();
     if (error != 0)
@@ -111,7 +114,7 @@ static int credential(struct cli_common *common, int argc, char **argv)
         !cli_check_identity(common, argv[optind]))
         return common->exit_code;
     if (file != NULL && is_other_file(file))
-        return cli_error("%s is not a credentials file, or an access document with secrets: give "
+        return cli_error("%s is not an access document, or a list of hashes: give "
                          "--add such a file, or a new one",
                          file);
     if (cli_make_output_private() != 0)

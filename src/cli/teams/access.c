@@ -1,6 +1,7 @@
 /* `fencelock access`: shows, replaces or imports the access document as a whole. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "access/rules_file.h"
@@ -22,6 +23,12 @@ static int show(const struct access_command *o)
     struct fl_access_info *info;
     int code = cli_read_access(o->common, &info);
 
+    if (code == 0 && info->document[0] == '\0')
+        code = cli_error_without_document();
+    else if (code == 0 && info->serial == 0)
+        cli_error("the cluster has no access document yet, but only these rules from a file. For a "
+                  "document, add the lines of the credentials file and the limits of clients, and "
+                  "run \"fencelock access apply\"");
     if (code == 0 && o->common->json)
         cli_print_json(json_pack("{s:I, s:s}", "serial", (json_int_t)info->serial, "document",
                                  info->document));
@@ -71,11 +78,19 @@ static int refuse_outdated(const struct access_command *o, const char *text,
     return code;
 }
 
+/* Rules from a file have a serial too. 0: the cluster has no rules. */
+static uint64_t serial_of(const struct fl_access_info *info)
+{
+    const char *number = strchr(info->document, ' ');
+
+    return number != NULL ? strtoull(number, NULL, 10) : 0;
+}
+
 static int send_file(const struct access_command *o, const struct fl_document *file,
                      const struct fl_access_info *before)
 {
-    struct fl_access_request request = {.replaces = o->replaces == ANY_SERIAL ? before->serial
-                                                                              : o->replaces,
+    bool follows_any = o->replaces == ANY_SERIAL || (o->replaces == 0 && before->serial == 0);
+    struct fl_access_request request = {.replaces = follows_any ? serial_of(before) : o->replaces,
                                         .dry_run = o->is_dry_run};
     struct cli_change change = {.before = before, .is_dry_run = o->is_dry_run};
     struct fl_buf text = FL_BUF_INIT;
@@ -106,7 +121,7 @@ static int apply(const struct access_command *o)
 
     if (code == 0)
         code = cli_read_access(o->common, &before);
-    if (code == 0 && file.serial == 0 && o->replaces == 0)
+    if (code == 0 && file.serial == 0 && o->replaces == 0 && before->serial != 0)
         code =
             cli_usage_error(o->common,
                             "the document has no serial. The cluster has %" PRIu64 ": if the file "
@@ -148,12 +163,10 @@ static int import(const struct access_command *o)
             "trusted_network set. If you remove it and set rules = cluster, ports beyond loopback "
             "refuse clients that have no secret or certificate");
     fputs(o->is_dry_run
-              ? "The import begins format level 7, which ends the roll-back to earlier releases.\n"
-              : "The cluster now has format level 7, so it cannot be rolled back to earlier "
-                "releases.\n"
-                "Take a new backup. Then set \"rules = cluster\" on each node and gateway, and "
-                "remove\n"
-                "the settings that \"fencelock status\" names.\n",
+              ? "The import begins format level 7, which ends the roll-back to 0.12.0.\n"
+              : "The cluster now has format level 7, so it cannot be rolled back to 0.12.0.\n"
+                "Take a new backup. Then set \"rules = cluster\" on each node and gateway, remove\n"
+                "the settings that \"fencelock status\" names, and reload.\n",
           stderr);
     fl_access_info_free(planned);
     fl_access_info_free(result);
@@ -219,9 +232,11 @@ const struct cli_command cli_access = {
         "\n"
         "  show      prints the document\n"
         "  apply     replaces it with FILE, or with standard input if FILE is \"-\", and\n"
-        "            prints the difference. FILE must have the next serial\n"
-        "  import    creates the first document from the rules, the credentials and the\n"
-        "            limits in the nodes' files. This ends the roll-back to 0.12.0\n"
+        "            prints the difference. FILE must have the next serial, unless it is\n"
+        "            the cluster's first document\n"
+        "  import    creates the first document of an open cluster, which still allows\n"
+        "            everybody everything. On nodes that run 0.13.0, it also takes over\n"
+        "            the rules, credentials and limits of their settings\n"
         "\n"
         "Changes need the rule \"all *\", and must leave it to their author.\n"
         "\n"

@@ -8,20 +8,20 @@
 /* In each round, one of the writers wins. So this many can change the document at once. */
 #define ATTEMPTS_MAX 200
 
+int cli_error_without_document(void)
+{
+    return cli_error(
+        "this cluster has no access document yet. If it is open, run \"fencelock access "
+        "import\", which changes nobody's access. Or create the document from a file "
+        "with \"fencelock access apply\"");
+}
+
 int cli_read_access(const struct cli_common *common, struct fl_access_info **ret_info)
 {
     struct fl_error_info error;
 
-    if (fl_get_access(common->client, ret_info, &error) < 0)
-        return cli_request_error(common, &error);
-    if ((*ret_info)->serial != 0)
-        return 0;
-    fl_access_info_free(*ret_info);
-    *ret_info = NULL;
-    return cli_error(
-        "this cluster has no access document yet. Create it from the nodes' files with "
-        "\"fencelock access import\", or for a new cluster with \"fencelock init "
-        "--admin NAME\"");
+    return fl_get_access(common->client, ret_info, &error) < 0 ? cli_request_error(common, &error)
+                                                               : 0;
 }
 
 bool cli_is_outdated(const struct fl_error_info *error)
@@ -193,6 +193,8 @@ int cli_edit_access(const struct cli_common *common, const struct cli_peer_port 
         struct fl_access_info *before;
         int code = cli_read_access(common, &before);
 
+        if (code == 0 && before->serial == 0)
+            code = cli_error_without_document();
         if (code == 0)
             code = try_edit(common, port, (struct cli_change){.before = before, .secret = secret},
                             i != 0, edit, ctx);

@@ -9,7 +9,9 @@
 #include "cli/teams/link.h"
 #include "cli/teams/secret.h"
 
-/* Fails if the cluster has no document. The caller frees the result. */
+/* Says that the cluster has no document, and how to create one. */
+int cli_error_without_document(void);
+/* The caller frees the result. Its serial is 0 if the cluster has no document. */
 int cli_read_access(const struct cli_common *common, struct fl_access_info **ret_info);
 /* Whether another change came first. */
 bool cli_is_outdated(const struct fl_error_info *error);

@@ -1,4 +1,5 @@
 #include "cli/teams/team_list.h"
+#include "cli/teams/change.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -147,9 +148,7 @@ int cli_list_teams(const struct cli_common *common, const char *name)
     if (collect(common, name, rows, &last, &error) < 0)
         code = cli_request_error(common, &error);
     else if (last->serial == 0)
-        code =
-            cli_error("this cluster has no access document yet, and so no teams: see \"fencelock "
-                      "access import\"");
+        code = cli_error_without_document();
     else if (name != NULL && json_array_size(rows) == 0 && !last->only_own)
         code = cli_error("the access document has no team \"%s\"", name);
     else if (common->json)

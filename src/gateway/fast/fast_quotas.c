@@ -104,12 +104,11 @@ static bool is_prefix_full(const struct fast_session *session, const struct fl_q
 static bool is_client_full(const struct fast_session *session, bool is_queued,
                            struct fl_quota_refusal *ret_refusal)
 {
-    const struct fl_quotas *quotas = &session->all->quotas;
     enum usage_kind usage_kind;
     struct fl_user user = user_of(session, &usage_kind);
     struct usage usage = usage_of(session->all, usage_kind, user.name);
 
-    return fl_quota_of_client_is_full(quotas, session->all->access, user,
+    return fl_quota_of_client_is_full(session->all->access, user,
                                       is_queued ? FL_TEAM_WAITS : FL_TEAM_HOLDS,
                                       is_queued ? usage.queued : usage.held, ret_refusal);
 }

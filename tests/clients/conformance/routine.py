@@ -19,17 +19,17 @@ SHORT_TTL = 6000
 
 def await_secret(s, secret, is_valid):
     client = s.client(credential=secret)
-    s.wait_for(lambda: ("type" not in client("describe", name=s.name).answer()) == is_valid, "the node's reload")
+    s.wait_for(lambda: ("type" not in client("describe", name=s.name).answer()) == is_valid, "the new document")
 
 
 def replace_secret(s):
     """The steps of docs/operations/security.md. The scenario needs a service of its own."""
-    known, file = s.service.dir / "credentials", s.service.dir / "by-file"
-    old, new = file.read_text().strip(), s.service.tool("credential", "by-file", "--add", "credentials").strip()
+    file = s.service.dir / "by-file"
+    old, new = file.read_text().strip(), s.service.add_secret("by-file")
     await_secret(s, new, True)
     replace_file(file, new)
     digest = hashlib.sha256(old.encode()).hexdigest()
-    replace_file(known, "".join(line for line in known.read_text().splitlines(True) if digest not in line))
+    s.service.set_secrets("".join(line for line in s.service.secrets().splitlines(True) if digest not in line))
     await_secret(s, old, False)
 
 
@@ -119,13 +119,13 @@ def many_calls_share_the_successor_of_an_idle_connection(s):
 def a_new_secret_takes_over_on_a_link_that_has_become_slow(s):
     """The client has left its stream by the time that the gateway accepts the new secret."""
     s.service = Service(s)
-    proxy, known, file = s.proxy(), s.service.dir / "credentials", s.service.dir / "by-file"
-    old, new = file.read_text().strip(), s.service.tool("credential", "by-file", "--add", "credentials").strip()
+    proxy, file = s.proxy(), s.service.dir / "by-file"
+    old, new = file.read_text().strip(), s.service.add_secret("by-file")
     client = s.client(endpoints=proxy.endpoint, credential=None, credential_file=file)
     lock = s.acquire(client).ok()
     digest = hashlib.sha256(old.encode()).hexdigest()
     past = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 60))
-    replace_file(known, known.read_text().replace(digest, f"{digest} expires={past}"))
+    s.service.set_secrets(s.service.secrets().replace(digest, f"{digest} expires={past}"))
     await_secret(s, old, False)
     replace_file(file, new)
     delays = iter([0, 1, 1, 1])  # only the refusal is prompt

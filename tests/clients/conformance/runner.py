@@ -11,10 +11,11 @@ from pathlib import Path
 
 from clients.conformance.protocol import Interpreter
 from rig import BIN, Daemon, Proxy, Redis, environment, free_ports, tool, wait_for
+from rig.access import apply_access
 
 MINUTE = 60_000
 SERVER_NAME = "locks.test"  # only in the certificate: no connection works without this option
-RULES = "serial 1\nops all *\nby-* acquire,read,watch app/\n"
+RULES = "ops all *\nby-* acquire,read,watch app/\n"
 ENVIRONMENT = environment(BIN=BIN)
 
 
@@ -31,17 +32,30 @@ class Service:
         for identity in "ops", "by-text", "by-file":
             (self.dir / identity).write_text(self.tool("credential", identity, "--add", "credentials"))
         self.credential = (self.dir / "by-text").read_text().strip()
-        (self.dir / "rules").write_text(RULES)
+        self.peer_port = ["--peer", f"1={peer}", "--peer-name", f"1={SERVER_NAME}", "--tls-cert", "certs/node.crt",
+                          "--tls-key", "certs/node.key", "--tls-ca", self.ca]
         stack.enter_context(Daemon(
-            "--node-id", "1", "--dir", "data", "--bootstrap", "--listen", self.endpoints,
-            "--peer-listen", peer, "--peer", f"1={peer}", "--peer-name", f"1={SERVER_NAME}", "--log-level", "error",
-            "--tls-cert", "certs/node.crt", "--tls-key", "certs/node.key", "--tls-ca", self.ca,
-            "--credentials", "credentials", "--rules", "rules", "--redis", self.redis.address,
+            "--node-id", "1", "--dir", "data", "--bootstrap", "--listen", self.endpoints, "--peer-listen", peer,
+            *self.peer_port, "--log-level", "error", "--rules", "cluster", "--redis", self.redis.address,
             cwd=self.dir, env=ENVIRONMENT, stderr=None)).await_ready()
+        self.set_secrets(self.secrets())
         self.operator("sessions")
 
     def tool(self, *arguments, **environment):
         return tool(*arguments, cwd=self.dir, env=ENVIRONMENT | environment).stdout
+
+    def secrets(self):
+        """Their lines in the access document."""
+        return (self.dir / "credentials").read_text()
+
+    def set_secrets(self, lines):
+        (self.dir / "credentials").write_text(lines)
+        apply_access(self.peer_port, RULES, lines, cwd=self.dir)
+
+    def add_secret(self, identity):
+        secret = self.tool("credential", identity, "--add", "credentials").strip()
+        self.set_secrets(self.secrets())
+        return secret
 
     def operator(self, *arguments):
         """The service as the tool sees it, without the package."""

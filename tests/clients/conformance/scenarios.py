@@ -15,7 +15,8 @@ import leaders
 import routine
 import stalls
 from clients.conformance.runner import MINUTE, main
-from rig import Daemon, Redis, free_port, replace_file
+from rig import Daemon, Redis, free_port
+from rig.access import OPEN, apply_access
 
 SCENARIOS = []
 scenario = SCENARIOS.append
@@ -237,8 +238,8 @@ def options_reach_the_session(s):
 
 @scenario
 def a_renewed_credential_takes_over_without_a_failure(s):
-    known, secret = s.service.dir / "credentials", s.service.dir / "renewed"
-    old, new = (s.service.tool("credential", "by-file", "--add", "credentials").strip() for _ in range(2))
+    secret = s.service.dir / "renewed"
+    old, new = (s.service.add_secret("by-file") for _ in range(2))
     with_old, with_new = s.client(credential=old), s.client(credential=new)
 
     def is_accepted(client):
@@ -252,7 +253,7 @@ def a_renewed_credential_takes_over_without_a_failure(s):
     secret.write_text(old)
     digest = hashlib.sha256(old.encode()).hexdigest()
     past = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 60))
-    replace_file(known, known.read_text().replace(digest, f"{digest} expires={past}"))
+    s.service.set_secrets(s.service.secrets().replace(digest, f"{digest} expires={past}"))
     s.wait_for(lambda: not is_accepted(with_old), "the expiry")
     for useless in old, "not-yet-known-to-the-node", s.service.credential:  # the last has another identity
         secret.write_text(useless)
@@ -301,7 +302,8 @@ def a_refusal_for_overload_says_when_to_retry(s):
     peer = f"127.0.0.1:{free_port()}"
     node = s.enter_context(Daemon(
         "--node-id=1", "--dir", s.service.dir / "limited", "--disk-reserve=4M", "--bootstrap", "--bootstrap-wait=0",
-        "--listen=127.0.0.1:0", f"--peer-listen={peer}", f"--peer=1={peer}", "--client-queries=1")).await_ready()
+        "--listen=127.0.0.1:0", f"--peer-listen={peer}", f"--peer=1={peer}")).await_ready()
+    apply_access([f"--peer=1={peer}"], *OPEN, "* limit queries=1")
     client = s.client(endpoints=node.grpc, ca=None, server_name=None, credential=None)
 
     def long_pauses():

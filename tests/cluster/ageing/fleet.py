@@ -8,11 +8,11 @@ import time
 from pathlib import Path
 
 from rig import PATIENCE, Daemon, ask_http, environment, replace_file, tool, wait_for
+from rig.access import apply_access
 
 NODES, GATEWAYS = "locks.test", "gateways.test"  # the clients' endpoints
 # What a server logs when it has loaded a new version of a file.
-LOADED = {"ca.crt": "for nodes changed", "own.crt": "loaded a new certificate",
-          "credentials": "the credentials changed", "rules": "the rules file changed"}
+LOADED = {"ca.crt": "for nodes changed", "own.crt": "loaded a new certificate"}
 
 
 def say(*words):
@@ -35,8 +35,7 @@ class Machine:
 
     def receive(self):
         """Copies the operator's files, and returns the names of those that have changed."""
-        sources = {"ca.crt": "certs/ca.crt", "own.crt": f"certs/{self.name}.crt", "own.key": f"certs/{self.name}.key",
-                   "credentials": "credentials", "rules": "rules"}
+        sources = {"ca.crt": "certs/ca.crt", "own.crt": f"certs/{self.name}.crt", "own.key": f"certs/{self.name}.key"}
         changed = []
         for name, source in sources.items():
             copy, lines = Path(self.name, name), Path(source).read_text().splitlines()
@@ -61,8 +60,7 @@ class Host(Machine):
         settings = {"listen": f"{self.address}:3362", "http_listen": f"{self.address}:3364", "cluster_id": cluster_id,
                     "peer": ",".join(member.peer for member in members), "tls_client_certs": "require",
                     "tls_ca": f"{self.name}/ca.crt", "tls_cert": f"{self.name}/own.crt",
-                    "tls_key": f"{self.name}/own.key", "credentials": f"{self.name}/credentials",
-                    "rules": f"{self.name}/rules"}
+                    "tls_key": f"{self.name}/own.key", "rules": "cluster"}
         if self.id:
             settings |= {"node_id": self.id, "dir": f"{self.name}/data", "peer_listen": f"{self.address}:3363",
                          "gateway_name": GATEWAYS, "disk_reserve": "4MiB", "snapshot_every": 400}
@@ -111,14 +109,18 @@ class Fleet:
             node.start()
         first = self.members[0]
         tool("init", "--config", f"{first.name}/conf")
+        apply_access(["--config", f"{first.name}/conf"], self.document())
         self.cluster_id = wait_for(lambda: re.search(r"belongs to cluster (\w+)", first.process.log()), "the ID")[1]
         self.update_lists()
         for gateway in self.gateways:
             gateway.start()
 
     def write_rules(self):
-        serial = next(self.numbers)
-        replace_file("rules", f"serial {serial}", "ops all *", f"app-* acquire,read,watch app/,era-{serial}/")
+        replace_file("rules", "ops all *", f"app-* acquire,read,watch app/,era-{next(self.numbers)}/")
+
+    @staticmethod
+    def document():
+        return Path("rules").read_text() + Path("credentials").read_text()
 
     def new_secret(self):
         return tool("credential", "app-all", "--add", "credentials").stdout

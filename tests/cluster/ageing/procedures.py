@@ -187,18 +187,22 @@ class Operator:
     def rotate_credential(self):
         shutil.copy("secret", "old-secret")
         secret = self.fleet.new_secret()
-        self.fleet.distribute()
+        self.apply_document()
         yield
         replace_file("secret", secret.strip())
         yield
         replace_file("credentials", Path("credentials").read_text().splitlines()[-1])
-        self.fleet.distribute()
+        self.apply_document()
         outdated = self.fleet.operator.env | {"FENCELOCK_CREDENTIAL_FILE": "old-secret"}
         poll(lambda: self.answers(outdated) == {DENIED}, "each server to refuse the old secret")
 
     def change_rules(self):
         self.fleet.write_rules()
-        self.fleet.distribute()
+        self.apply_document()
+
+    def apply_document(self):
+        replace_file("document", self.fleet.document())
+        self.order("access", "apply", "document", "--replaces=any")
 
     # --- Accidents ---
 

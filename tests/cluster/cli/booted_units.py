@@ -169,10 +169,10 @@ class PackageUpgrade(Case):
                 self.upgrade()
 
     def test_the_check_runs_as_the_service_s_user_and_runs_none_of_its_hooks(self):
-        self.node.write("/etc/fencelock/rules", "serial 1\nanonymous all *\n", 0o600)
-        self.drop_in("Environment=FENCELOCK_TRUSTED_NETWORK=yes FENCELOCK_RULES=/etc/fencelock/rules",
+        self.node.write("/etc/fencelock/redis.crt", "", 0o600)
+        self.drop_in("Environment=FENCELOCK_TRUSTED_NETWORK=yes FENCELOCK_REDIS_CA=/etc/fencelock/redis.crt",
                      "ExecStopPost=+touch /root/hook", "[Unit]", "OnFailure=poweroff.target")
-        self.assertRegex(self.upgrade(code=1), "/etc/fencelock/rules.*Permission denied")
+        self.assertRegex(self.upgrade(code=1), "/etc/fencelock/redis.crt.*Permission denied")
         self.node.sh("test ! -e /root/hook")
 
     def test_a_stopped_service_is_not_checked_and_the_service_can_read_copied_keys(self):

@@ -12,6 +12,7 @@ import unittest
 import grpc
 
 from rig import (ROOT, TOOL, Bed, Certs, Daemon, Redis, ask_http, environment, free_address, metrics, output,
+from rig.access import secret_lines
                  shown_on_terminal, tool, wait_for)
 from rig.calls import Stub
 from rig.redis_deployments import tls_options
@@ -348,14 +349,10 @@ class StuckJobs(Case):
     def test_lists_show_only_what_the_rules_allow(self):
         self.start(1)
         unowned = self.hold("early", "team/a", "other/b")
-        directory, stubs = self.directory(), {}
-        for who in "team", "reader":
-            secret = self.bed.tool("credential", who, "--add", str(directory / "credentials")).stdout.strip()
-            stubs[who] = Stub(self.bed.endpoints(), secret)
-            self.addCleanup(stubs[who].close)
-        (directory / "rules").write_text("serial 1\nteam read team/\nreader read *\n")
-        self.bed.terminate(1)
-        self.bed.start(1, "--rules", str(directory / "rules"), "--credentials", str(directory / "credentials"))
+        stubs = {who: Stub(self.bed.endpoints(), who) for who in ("team", "reader")}
+        for stub in stubs.values():
+            self.addCleanup(stub.close)
+        self.bed.apply("team read team/", "reader read *", *secret_lines(*stubs))
 
         def search():
             try:

@@ -1,6 +1,5 @@
 """An operator finds the client that floods the cluster, and slows only that client."""
 import concurrent.futures
-import hashlib
 import itertools
 import json
 import pathlib
@@ -11,7 +10,8 @@ import threading
 import time
 import unittest
 
-from rig import DAEMON, ROOT, Bed, Certs, Redis, ask_http, replace_file, wait_for
+from rig import DAEMON, ROOT, Bed, Redis, ask_http, replace_file, wait_for
+from rig.access import OPEN, secret_lines
 from rig.calls import Stub, error_of, lock_pb2
 from rig.processes import run
 from rig.streams import Stream
@@ -19,6 +19,7 @@ from rig.web import metrics
 
 FLOODER = "reports"  # as in the runbook
 TEAMS = [FLOODER, *(f"team-{i}" for i in range(149))]
+SECURED = ["ops all *", "* acquire,read,watch *", *secret_lines(*TEAMS, "ops")]
 NAMES = (f"lock/{i}" for i in itertools.count())
 
 
@@ -31,15 +32,11 @@ class Case(unittest.TestCase):
     def setUp(self):
         self.dir = self.enterContext(tempfile.TemporaryDirectory())
         self.config = f"{self.dir}/config"
-        replace_file(f"{self.dir}/credentials",
-                     *(f"{who} sha256:{hashlib.sha256(who.encode()).hexdigest()}" for who in (*TEAMS, "ops")))
-        replace_file(f"{self.dir}/rules", "serial 1", "ops all *", "* acquire,read,watch *")
-        self.secured = [f"--credentials={self.dir}/credentials", f"--rules={self.dir}/rules"]
 
-    def start(self, *settings, nodes=1, options=()):
+    def start(self, *settings, nodes=1, access=()):
         replace_file(self.config, *settings)
-        self.bed = Bed(nodes=nodes, options=["--config", self.config, *options], http=True)
-        self.bed.credential = "ops" if options else None
+        self.bed = Bed(nodes=nodes, options=["--config", self.config], access=access, http=True)
+        self.bed.credential = "ops"  # an open cluster ignores it
         self.enterContext(self.bed).leader()
         for i in self.bed.nodes:
             wait_for(lambda: error_of(self.bed.lock(i).ListBusyClients)[1] is None, "the rules")
@@ -84,9 +81,8 @@ class Runbook(Case):
     def test_one_command_names_the_team_and_another_slows_it(self):
         runbook = pathlib.Path(ROOT, "docs", "runbook.md").read_text()
         (command, rate), = re.findall(rf"^ *fencelock (team limit {FLOODER} acquires=(\d+))$", runbook, re.MULTILINE)
-        self.start(nodes=3, options=self.secured)
+        self.start(nodes=3, access=SECURED)
         as_ops = self.bed.environment() | {"FENCELOCK_CREDENTIAL": "ops"}
-        wait_for(lambda: self.bed.tool("access", "import", env=as_ops, check=False).returncode == 0, "the import")
         leader = self.bed.leader()
         gateways = [i for i in self.bed.nodes if i != leader]
         holds = []
@@ -132,16 +128,17 @@ class Runbook(Case):
     def test_the_remedy_for_a_hot_lock_spares_the_clients_other_locks(self):
         section = pathlib.Path(ROOT, "docs", "runbook.md").read_text().partition("## One lock is hot")[2]
         setting, rate = re.search(r"```ini\n *(\w+ = (\d+))\n", section).groups()
-        self.start(setting, options=self.secured)
+        self.start(setting, access=SECURED)
         self.assertEqual(self.refusals_beside_a_hot_lock(), set())
         wait_for(lambda: "name_acquires" in self.top(), "the refusals in `top`")
-        self.reload(f"client_acquires = {rate}")  # the control
+        self.reload()  # the control
+        self.bed.apply(*SECURED, f"* limit acquires={rate}")
         wait_for(self.refusals_beside_a_hot_lock, "a refusal of another lock")
 
 
 class Listing(Case):
     def test_the_list_needs_the_right_admin_on_every_route(self):
-        self.start(options=self.secured)
+        self.start(access=SECURED)
         lease(self.stub("team-77"))
         self.await_counts("team-77", 1)
         self.assertEqual(error_of(self.stub("team-1").ListBusyClients)[1], "PERMISSION_DENIED")
@@ -155,8 +152,7 @@ class Listing(Case):
         self.assertEqual(self.bed.log(1).count("what=ListBusyClients"), denials + 1)
 
     def test_top_without_a_credential_asks_only_once(self):
-        replace_file(f"{self.dir}/rules", "serial 1", "ops all *", "anonymous read,watch *")
-        self.start(options=self.secured)
+        self.start(access=["ops all *", "anonymous read,watch *", *secret_lines("ops")])
         self.bed.credential = None
         denials = self.bed.log(1).count("what=ListBusyClients")
         shown = self.bed.tool("top", "--iterations=3", "--interval=100ms").stdout
@@ -164,7 +160,7 @@ class Listing(Case):
         self.assertIn("this list needs the right admin", shown)
 
     def test_a_client_name_adds_up_over_gateways_and_kinds_of_calls(self):
-        self.start("client_holds = 1", nodes=3)
+        self.start(nodes=3, access=[*OPEN, "* limit holds=1"])
         stream = Stream(self.bed, 1)
         self.addCleanup(stream.leave)
         for request_id, answer in (1, "acquired"), (2, "error"):
@@ -177,8 +173,8 @@ class Listing(Case):
 
     def test_each_refusal_names_its_limit(self):
         redis = self.enterContext(Redis())
-        self.start("client_sessions = 1", "prefix_holds = few/=1", "name_acquires = 1",
-                   f"redis = {redis.client_address}")
+        self.start("prefix_holds = few/=1", "name_acquires = 1", f"redis = {redis.client_address}",
+                   access=[*OPEN, "* limit sessions=1"])
         self.bed.fast_tier(1)
         stub, odd = self.bed.lock(1), '<b>"%s%n\\'
         session = stub.create_session(client=odd)
@@ -193,14 +189,14 @@ class Listing(Case):
         self.assertLessEqual(self.bed.log(1).count("(name_acquires)"), 2 + (time.monotonic() - began) / 10)
 
     def test_refused_streams_without_a_name_count_as_one_client(self):
-        self.start("client_queries = 1")
+        self.start(access=[*OPEN, "* limit queries=1"])
         for _ in range(30):
             error_of(lambda: list(self.bed.lock(1).open_session(iter([lock_pb2.OpenSessionRequest(open={})]))))
         self.bed.nodes[1].process.await_log("RATE_LIMITED")
         self.assertEqual(set(re.findall(r'\(client_queries\) from \S+ (\w+ ".*")', self.bed.log(1))), {'client ""'})
 
     def test_invented_names_hide_no_flood_and_add_no_series(self):
-        self.start("client_acquires = 1")
+        self.start(access=[*OPEN, "* limit acquires=1"])
         stub, began = self.bed.lock(1), time.monotonic()
         for batch in range(30):
             clients = [*(f"invented-{batch}-{i}".ljust(128, "x") for i in range(90)), *10 * ["flood"]]
@@ -218,41 +214,25 @@ class Settings(Case):
                    *options, code=code).stderr
 
     def test_an_identity_can_have_a_higher_rate_or_none(self):
-        self.start("client_acquires = 1", "identity_acquires = team-2=1000, team-1 = 0", options=self.secured)
+        self.start(access=[*SECURED, "* limit acquires=1", "team-2 limit acquires=1000", "team-1 limit acquires=0"])
         for team, reasons in ("team-1", {None}), ("team-2", {None}), ("team-10", {None, "RATE_LIMITED"}):
             stub = self.stub(team)
             self.assertEqual({lease(stub, client="team-1") for _ in range(30)}, reasons, team)
 
-    def test_a_lowered_rate_applies_at_once(self):
-        for setting in "name_acquires = ", "client_acquires = ", "identity_acquires = ops=":
-            with self.subTest(setting):
-                self.start(f"{setting}5000", options=self.secured)
+    def test_a_lowered_rate_of_a_name_applies_at_once(self):
+        self.start("name_acquires = 5000")
+        lease(self.bed.lock(1), "hot")
+        self.reload("name_acquires = 1")
+        self.top()  # the gateway's thread has taken the settings
+        self.assert_limited_to(1, lambda: lease(self.bed.lock(1), "hot"))
+
+    def test_a_lowered_rate_of_a_client_applies_at_once(self):
+        for who in "*", "ops":
+            with self.subTest(who):
+                self.start(access=[*SECURED, f"{who} limit acquires=5000"])
                 lease(self.bed.lock(1), "hot")
-                self.reload(f"{setting}1")
-                self.top()  # the gateway's thread has taken the settings
+                self.bed.apply(*SECURED, f"{who} limit acquires=1")
                 self.assert_limited_to(1, lambda: lease(self.bed.lock(1), "hot"))
-
-    def test_a_rate_that_would_limit_nobody_is_reported(self):
-        for value in "ops", "=5", "ops=", "ops=-1", "ops=1000000001", "team-*=5", "x" * 129 + "=5":
-            self.assertIn("IDENTITY=N", self.warnings(f"--identity-acquires={value}", code=64))
-        said = self.warnings(*self.secured, "--identity-acquires=ops=1,opps=1,ops=2")
-        self.assertEqual(re.findall(r'names "(\w+)", but no credential', said), ["opps"])
-        self.assertIn("repeats an identity", said)
-
-    def test_with_tls_the_rules_show_which_rate_would_limit_nobody(self):
-        directory = self.enterContext(tempfile.TemporaryDirectory())
-        certs, rules = Certs(directory), f"{directory}/rules"
-        certs.make("node-1")
-        replace_file(rules, "serial 1", "batch acquire batch/", "team-* acquire team/", "viewer read *",
-                     "anonymous acquire open/")
-        rates = [f"--identity-acquires={name}=1"
-                 for name in ("batch", "team-a", "bacth", "viewer", "anonymous", "${TEAM}")]
-
-        def reported(*options):
-            said = self.warnings(*certs.node_options(1, [1]), *rates, *options)
-            return re.findall(r'names "(.+)", but no credential', said)
-        self.assertCountEqual(reported("--rules", rules), ["bacth", "viewer", "anonymous", "${TEAM}"])
-        self.assertCountEqual(reported(), ["anonymous", "${TEAM}"])
 
     def test_check_config_warns_of_settings_for_tests(self):
         self.assertEqual(self.warnings(), "")

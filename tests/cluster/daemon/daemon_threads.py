@@ -5,7 +5,6 @@ message passes between its two accesses, so the clients never pause for the oper
 import collections
 import concurrent.futures
 import contextlib
-import hashlib
 import pathlib
 import signal
 import ssl
@@ -14,6 +13,7 @@ import threading
 import unittest
 
 from rig import Bed, Certs, Redis, ask_http, replace_file, wait_for
+from rig.access import secret_line
 from rig.calls import error_of
 from rig.sessions import contending_clients
 from rig.streams import Stream
@@ -31,11 +31,10 @@ class DaemonThreads(unittest.TestCase):
         self.certs = Certs(str(self.dir))
         self.write_settings(1)
         redis = self.enterContext(Redis())
-        options = ["--config", self.dir / "conf", "--rules", self.dir / "rules",
-                   "--credentials", self.dir / "credentials", "--snapshot-every", SNAPSHOT_EVERY,
+        options = ["--config", self.dir / "conf", "--snapshot-every", SNAPSHOT_EVERY,
                    "--election-timeout", "2s",
                    "--redis", f"localhost:{redis.port}"]  # a name, for the thread that resolves it
-        bed = Bed(nodes=3, certs=self.certs, http=True, options=options)
+        bed = Bed(nodes=3, certs=self.certs, http=True, options=options, access=self.document(1))
         bed.own_options = {i: ["--audit-log", self.dir / f"audit-{i}"] for i in bed.nodes}
         self.bed = self.enterContext(bed)
         self.tls = ssl.create_default_context(cafile=self.certs.ca)
@@ -43,12 +42,15 @@ class DaemonThreads(unittest.TestCase):
         self.answered = collections.Counter()
 
     def write_settings(self, serial):
-        replace_file(self.dir / "conf", f"client_acquires = {serial}00000", f"client_holds = {serial}00000",
+        replace_file(self.dir / "conf", f"name_acquires = {serial}00000", f"name_waits = {serial}00000",
                      f"strict_prefix = strict-{serial}/", f"http_host = host-{serial}.example",
                      f"log_level = {'debug' if serial == 2 else 'info'}",
                      f"log_format = {'json' if serial == 2 else 'text'}")
-        replace_file(self.dir / "rules", f"serial {serial}", "tester acquire,read,watch,force,admin *", "reader read *")
-        replace_file(self.dir / "credentials", f"reader sha256:{hashlib.sha256(bytes(serial)).hexdigest()}")
+
+    @staticmethod
+    def document(serial):
+        return ["tester all *", "reader read *", secret_line("reader", f"secret-{serial}"),
+                f"* limit acquires={serial}00000 holds={serial}00000"]
 
     # --- The clients. A call may fail during a restart, but each kind must succeed at some time. ---
 
@@ -111,6 +113,7 @@ class DaemonThreads(unittest.TestCase):
     def reload_settings(self):
         for serial in 2, 3:
             self.write_settings(serial)
+            self.bed.apply(*self.document(serial))
             for node in self.bed.nodes.values():
                 node.process.send_signal(signal.SIGHUP)
             self.await_log(self.bed.nodes, f"to {serial}00000")

@@ -12,7 +12,8 @@ import unittest
 
 import grpc
 
-from rig import PATIENCE, Bed, Certs, Redis, ask_http, free_address, replace_file, run, tool, wait_for
+from rig import PATIENCE, Bed, Certs, Redis, ask_http, free_address, run, wait_for
+from rig.access import secret_line
 from rig.calls import Stub, error_of
 from rig.streams import Stream
 from rig.usage import Meter, assert_no_growth
@@ -57,6 +58,9 @@ def await_end(link):
             pass
 
 
+DOCUMENT = ["tester all *", secret_line("tester")]
+
+
 class Served(unittest.TestCase):
     """A node behind a standalone gateway, with TLS, access rules and Redis."""
 
@@ -64,11 +68,9 @@ class Served(unittest.TestCase):
     def setUpClass(cls):
         cls.dir = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.redis, cls.certs = cls.enterClassContext(Redis()), Certs(str(cls.dir))
-        cls.secret = tool("credential", "tester", "--add", cls.dir / "credentials").stdout.strip()
-        (cls.dir / "rules").write_text("serial 1\ntester all *\n")
-        options = ["--redis", cls.redis.address, "--rules", cls.dir / "rules", "--credentials", cls.dir / "credentials",
-                   "--audit-log", cls.dir / "audit", "--log-level=debug"]
-        cls.bed = cls.enterClassContext(MeteredBed(1, certs=cls.certs, http=True, options=[
+        cls.secret = "tester"
+        options = ["--redis", cls.redis.address, "--audit-log", cls.dir / "audit", "--log-level=debug"]
+        cls.bed = cls.enterClassContext(MeteredBed(1, certs=cls.certs, http=True, access=DOCUMENT, options=[
             *options, "--disk-reserve=4MiB", "--bootstrap-wait=0", "--gateway-name", GATEWAY, "--metrics-prefix=L"]))
         cert, key = cls.certs.make(GATEWAY, hosts=["127.0.0.1"])
         cls.gateway = cls.enterClassContext(cls.bed.gateway(
@@ -259,14 +261,13 @@ class Served(unittest.TestCase):
 
     def test_reloads(self):
         def cycle():
-            secret = tool("credential", "tester", "--add", self.dir / "credentials").stdout.strip()
-            replace_file(self.dir / "credentials", known + (self.dir / "credentials").read_text().splitlines(True)[-1])
+            secret = os.urandom(8).hex()
+            self.bed.apply(*DOCUMENT, secret_line("tester", secret))
             self.certs.make(GATEWAY, hosts=["127.0.0.1"], renew=True)
             for daemon in self.daemons.values():
                 daemon.send_signal(signal.SIGHUP)
                 wait_for(lambda: ask_http(daemon.http, "/v1/LockService/List", tls=self.tls,
                                           headers={"Authorization": f"Bearer {secret}"}).status == 200, "the reload")
-        known = (self.dir / "credentials").read_text()
         # Old certificates live as long as their connections, so memory is only judged at the exit.
         assert_no_growth(cycle, lambda: [usage._replace(blocks=0) for usage in self.measure()], 3)
 

@@ -1,14 +1,13 @@
 """The list of lost locks: its command, its pages, its access rules and its files. loss_causes.py tests the causes."""
-import hashlib
 import os
 import pathlib
 import random
-import tempfile
 import time
 import unittest
 from unittest import mock
 
-from rig import BUILD, Bed, ask_http, call_http, metrics, replace_file, wait_for
+from rig import BUILD, Bed, ask_http, call_http, metrics, wait_for
+from rig.access import secret_lines
 from rig.calls import Stub, error_of
 from rig.streams import Stream
 
@@ -231,12 +230,8 @@ class Damage(OneNode):
 
 class Access(unittest.TestCase):
     def test_a_caller_sees_and_counts_only_what_it_may_read(self):
-        directory = self.enterContext(tempfile.TemporaryDirectory())
         people = "ops", "team", "writer"
-        replace_file(f"{directory}/credentials",
-                     *(f"{who} sha256:{hashlib.sha256(who.encode()).hexdigest()}" for who in people))
-        replace_file(f"{directory}/rules", "serial 1", "ops all *", "team read a/", "writer acquire a/")
-        bed = Bed(nodes=1, options=["--credentials", f"{directory}/credentials", "--rules", f"{directory}/rules"])
+        bed = Bed(nodes=1, access=["ops all *", "team read a/", "writer acquire a/", *secret_lines(*people)])
         bed.credential = "ops"
         self.enterContext(bed)
         ops, team, writer = (Stub(bed.endpoints(), who) for who in people)

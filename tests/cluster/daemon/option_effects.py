@@ -5,6 +5,7 @@ import time
 import unittest
 
 from rig import Bed, Certs, Redis, Sentinel, environment, tool, wait_for
+from rig.access import OPEN
 from rig.calls import error_of
 from rig.redis_deployments import tls_options
 from rig.web import metrics
@@ -24,9 +25,9 @@ class Options(unittest.TestCase):
                  "a fast lock")
 
     def test_quotas_of_sessions_and_waiters(self):
-        for option in "--client-waits=1", "--name-waits=1", "--prefix-waits=L=1":
-            with self.subTest(option):
-                lock = self.node("--client-sessions=3", option).lock(1)
+        for limit, *options in ("waits=1",), ("", "--name-waits=1"), ("", "--prefix-waits=L=1"):
+            with self.subTest(limit=limit, options=options):
+                lock = self.node(*options, access=[*OPEN, f"* limit sessions=3 {limit}"]).lock(1)
                 holder, first, second = (lock.create_session(600000) for _ in range(3))
                 self.assertEqual(error_of(lock.create_session)[1], "OVER_QUOTA")
                 lock.Acquire(session_id=holder, name="L")
@@ -36,7 +37,7 @@ class Options(unittest.TestCase):
                                  "OVER_QUOTA")
 
     def test_the_limit_on_queries(self):
-        lock = self.node("--client-queries=1").lock(1)
+        lock = self.node(access=[*OPEN, "* limit queries=1"]).lock(1)
         wait_for(lambda: error_of(lambda: lock.Describe(name="L"))[1] == "RATE_LIMITED", "a refusal")
 
     def test_the_commit_interval_gathers_requests(self):

@@ -8,11 +8,11 @@ import select
 import socket
 import struct
 import subprocess
-import tempfile
 import unittest
 
 from cluster.security.connection_limits import ACK, DATA, END_STREAM, PING, PREFACE, SETTINGS, frame, head
-from rig import PATIENCE, Bed, ask_http, tool, within
+from rig import PATIENCE, Bed, ask_http, within
+from rig.access import OPEN, secret_line
 from rig.calls import lock_pb2
 
 SET_SIZE = 32
@@ -34,10 +34,9 @@ def stream_windows(size):
 
 class OneNode(unittest.TestCase):
     def setUp(self):
-        credentials = self.enterContext(tempfile.TemporaryDirectory()) + "/credentials"
-        self.secret = tool("credential", "tester", "--add", credentials).stdout.strip().encode()
-        self.bed = self.enterContext(Bed(1, http=True, options=["--disk-reserve=4MiB", "--bootstrap-wait=0",
-                                                                "--credentials", credentials]))
+        self.secret = b"tester"
+        self.bed = self.enterContext(Bed(1, http=True, options=["--disk-reserve=4MiB", "--bootstrap-wait=0"],
+                                         access=[*OPEN, secret_line("tester")]))
         self.lock, self.node = self.bed.lock(1), self.bed.nodes[1].process
 
     def connect(self, address):

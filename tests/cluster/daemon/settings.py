@@ -1,6 +1,5 @@
 """A running node takes new settings on SIGHUP, and keeps the old ones when the new ones are wrong."""
 import contextlib
-import hashlib
 import json
 import os
 import re
@@ -16,6 +15,7 @@ import unittest.mock
 import grpc
 
 from rig import DAEMON, PATIENCE, Bed, Certs, Daemon, ask_http, free_port, replace_file, tool, wait_for
+from rig.access import OPEN
 from rig.authority import Certificate
 from rig.calls import Stub, error_of
 
@@ -112,10 +112,11 @@ class Settings(unittest.TestCase):
             lock.KeepAlive(session_id=session)
 
     def test_a_reload_is_retried_when_a_newly_named_file_is_corrected(self):
-        bed = self.enterContext(Bed(nodes=1, options=["--config", self.path]))
-        self.assertIn("cannot reload", self.reload(bed, f"rules = {self.path}.rules"))
-        replace_file(f"{self.path}.rules", "serial 1", "ops all *")
-        wait_for(lambda: error_of(bed.lock(1).GetPlacement)[0] == grpc.StatusCode.UNAUTHENTICATED, "the rules")
+        certs = Certs(os.path.dirname(self.path))
+        bed = self.enterContext(Bed(nodes=1, certs=certs, options=["--config", self.path]))
+        self.assertIn("cannot reload", self.reload(bed, f"tls_client_ca = {self.path}.crt"))
+        replace_file(f"{self.path}.crt", Certificate(certs.dir, "clients").pem)
+        bed.nodes[1].process.await_log("the CAs for clients changed")
 
     def test_a_reload_is_retried_quietly_after_a_lack_of_descriptors(self):
         bed = self.enterContext(Bed(nodes=1, options=["--config", self.path]))
@@ -142,7 +143,7 @@ class Settings(unittest.TestCase):
         self.assertEqual(bed.log(1).count(f"a revocation list in {path} expires"), 1)
 
     def test_a_quota_holds_for_the_whole_cluster_and_says_what_it_is(self):
-        with Bed(nodes=3, options=["--client-holds", "20", "--prefix-holds", "team/=5"]) as bed:
+        with Bed(nodes=3, options=["--prefix-holds", "team/=5"], access=[*OPEN, "* limit holds=20"]) as bed:
             leader = bed.leader()
             follower = next(i for i in bed.nodes if i != leader)
             sessions = {i: bed.lock(i).create_session(client="shop") for i in (leader, follower)}
@@ -202,83 +203,32 @@ class Settings(unittest.TestCase):
         self.assertEqual(done.returncode, 64)
         self.assertIn('"peers" in line 3', done.stdout)
 
-    def test_credentials_without_rules_get_a_warning(self):
-        credentials, rules = self.path + ".credentials", self.path + ".rules"
-        for path, text in ((credentials, ""), (rules, "serial 1\nops all *\n")):
-            with open(path, "w") as file:
-                file.write(text)
-        usual = ["node_id = 1", "dir = /nowhere", "peer = 1=127.0.0.1:1"]
-        self.write(*usual, f"credentials = {credentials}")
-        done = self.check()
-        self.assertEqual((done.returncode, done.stdout.count(" warn ")), (0, 1))
-        self.assertIn("a client needs no credential", done.stdout)
-        self.write(*usual, f"credentials = {credentials}", f"rules = {rules}")
-        done = self.check()
-        self.assertEqual((done.returncode, done.stdout.count(" warn ")), (0, 0))
-
 
 class Files(unittest.TestCase):
-    """Credentials, rules and certificates, which a node reads without a signal."""
+    """What the status says of the files of a node or gateway."""
 
     def setUp(self):
         self.dir = self.enterContext(tempfile.TemporaryDirectory())
-        self.credentials, self.rules = (os.path.join(self.dir, name) for name in ("credentials", "rules"))
-        replace_file(self.rules, "serial 1", "ops all *", "old acquire old/")
+        self.config = os.path.join(self.dir, "conf")
+        replace_file(self.config, "zone = a")
 
-    def write_credentials(self, *names):
-        replace_file(self.credentials, *(f"{who} sha256:{hashlib.sha256(who.encode()).hexdigest()}" for who in names))
-
-    def start(self, nodes=1, **more):
-        self.write_credentials("ops", "old", "late")
-        bed = Bed(nodes=nodes, options=["--credentials", self.credentials, "--rules", self.rules], **more)
-        bed.credential = "ops"
-        return self.enterContext(bed)
-
-    def test_a_file_is_read_when_it_has_stopped_changing(self):
-        bed, times = self.start(), [time.monotonic()]
-        with open(self.rules, "w") as file:
-            for line in "serial 2", "ops all *", *(f"team-{i} acquire {i}/" for i in range(40)):
-                print(line, file=file, flush=True)
-                bed.nodes[1].process.send_signal(signal.SIGHUP)
-                time.sleep(0.05)
-                times.append(time.monotonic())
-        if any(b - a > 0.5 for a, b in zip(times, times[1:])):
-            self.skipTest("this process was paused, so the file had stopped changing")
-        wait_for(lambda: "reloaded the settings" in bed.log(1), "the reload")
-        self.assertIn("the rules file changed to serial 2: 40 rules added, 1 removed\n", bed.log(1))
-        self.assertIn("the new rules take rights from old: ", bed.log(1))
-
-        self.write_credentials("ops", "new")
-        wait_for(lambda: "no valid credential is left for late, old: " in bed.log(1), "the warning")
-        self.assertIn("the credentials changed: 1 added, 2 removed\n", bed.log(1))
-
-    def test_the_finished_file_counts_after_its_writer_has_paused(self):
-        bed = self.start()
-        late = Stub(bed.endpoints(), "late")
-        self.addCleanup(late.close)
-        with open(self.rules, "w") as file:
-            print("serial 2\nops all *\nlate read la", end="", file=file, flush=True)
-            wait_for(lambda: error_of(lambda: late.Describe(name="lake"))[1] is None, "the beginning of the file")
-            print("te/\nlate read more/", file=file)
-        wait_for(lambda: error_of(lambda: late.Describe(name="more/1"))[1] is None, "the whole file")
-        self.assertEqual(error_of(lambda: late.Describe(name="lake"))[1], "PERMISSION_DENIED")
-        wait_for(lambda: bed.log(1).count("using the access rules with serial 2") == 2, "the gateway to have it")
+    def reload(self, process, *lines):
+        replace_file(self.config, *lines)
+        process.send_signal(signal.SIGHUP)
 
     def test_the_finished_configuration_counts_without_another_signal(self):
-        self.write_credentials("ops")
-        config, rest = os.path.join(self.dir, "conf"), f"credentials = {self.credentials}"
-        replace_file(config, "name_acquires = 0", rest)
-        bed = self.enterContext(Bed(nodes=1, options=["--config", config]))
-        with open(config, "w") as file:
+        replace_file(self.config, "name_acquires = 0", "name_waits = 7")
+        node = self.enterContext(Bed(nodes=1, options=["--config", self.config])).nodes[1].process
+        with open(self.config, "w") as file:
             print("name_acquires = 0", file=file, flush=True)
-            bed.nodes[1].process.send_signal(signal.SIGHUP)
-            wait_for(lambda: "the credentials changed: 0 added, 1 removed" in bed.log(1), "the beginning of the file")
-            print(rest, file=file)
-        wait_for(lambda: "the credentials changed: 1 added, 0 removed" in bed.log(1), "the whole file")
+            node.send_signal(signal.SIGHUP)
+            node.await_log("name-waits changed from 7 to 0")
+            print("name_waits = 7", file=file)
+        node.await_log("name-waits changed from 0 to 7")
 
     def expect_warning(self, bed, text):
         """Node 1 is asked. Without a text, all must be well."""
-        env = bed.environment([1]) | ({"FENCELOCK_CREDENTIAL": bed.credential} if bed.credential else {})
+        env = bed.environment([1])
 
         def is_shown():
             done = bed.tool("status", "--check", env=env, check=False)
@@ -286,45 +236,33 @@ class Files(unittest.TestCase):
         wait_for(is_shown, text or "a clean verdict")
 
     def test_the_verdict_warns_while_files_are_not_in_force(self):
-        bed = self.start(http=True)
+        bed = self.enterContext(Bed(nodes=1, http=True, options=["--config", self.config]))
 
         def expect(kind, text):
             self.expect_warning(bed, text)
-            page = ask_http(bed.http[1], "/metrics", headers={"Authorization": "Bearer ops"}).body
+            page = ask_http(bed.http[1], "/metrics").body
             self.assertEqual(re.findall(r'fencelock_files_not_applied{of="(.*)"} 1', page), [kind] if kind else [])
         expect(None, "")
-        replace_file(self.credentials, "typo")
+        self.reload(bed.nodes[1].process, "typo")
         expect("settings", "node 1 cannot reload its settings")
-        self.write_credentials("ops")
+        replace_file(self.config, "zone = a")
         expect(None, "")
-        replace_file(self.rules, "serial 1", "ops all *")
-        expect("rules", "node 1 has a rules file that is not in force")
-        replace_file(self.rules, "serial 3", "ops all *")
-        wait_for(lambda: "using the access rules with serial 3: 0 added, 1 removed" in bed.log(1), "the commit")
-        expect(None, "")
-        replace_file(self.rules, "serial 2", "ops all *", "new read *")
-        expect("rules", "node 1 has a rules file that is not in force")
-        bed.kill(1)
-        bed.start(1)
-        wait_for(lambda: bed.log(1).count("ignoring the rules file with serial 2") == 2, "the refusal")
-        expect(None, "")  # as after a change of the rules on another node
 
     def test_the_verdict_of_a_node_warns_of_a_separate_gateway_that_cannot_reload(self):
-        bed, own = self.start(nodes=3), os.path.join(self.dir, "of-gateway")
-        replace_file(own, "serial 1", "ops all *", "old acquire old/")
-        gateway = self.enterContext(bed.gateway("--credentials", self.credentials, "--rules", own))
+        bed = self.enterContext(Bed(nodes=3))
+        gateway = self.enterContext(bed.gateway("--config", self.config))
         warning = f"with port {gateway.grpc.rpartition(':')[2]} cannot reload its settings"
 
         def problems(endpoint):
-            with contextlib.closing(Stub(endpoint, "ops")) as stub:
+            with contextlib.closing(Stub(endpoint)) as stub:
                 return [problem.text for problem in stub.Status(all_nodes=True).verdict.problems
                         if problem.kind == "FILES_NOT_APPLIED"]
-        replace_file(own, "typo")
+        self.reload(gateway, "typo")
         self.expect_warning(bed, warning)
         self.assertEqual([len(problems(endpoint)) for endpoint in (bed.endpoints([2]), gateway.grpc)], [1, 1])
-        replace_file(own, "serial 1", "ops all *", "old acquire old/")
+        self.reload(gateway, "zone = a")
         self.expect_warning(bed, "")
-        replace_file(own, "typo")
+        self.reload(gateway, "typo")
         self.expect_warning(bed, warning)
         bed.kill(2, 3)
         self.assertEqual(len(problems(bed.endpoints([1]))), 1)  # it needs no leader

@@ -8,6 +8,7 @@ import textwrap
 import unittest
 
 from rig import DAEMON, ROOT, TOOL, Daemon, Server, environment, free_address, free_port, free_ports, run
+from rig.access import apply_access
 
 NODE = "node_id = 1\ndir = data\npeer = 1=127.0.0.1:1\n"
 TLS = "tls_ca = certs/ca.crt\ntls_cert = certs/node-1.crt\ntls_key = certs/node-1.key\n"
@@ -31,14 +32,17 @@ class Programs(unittest.TestCase):
         self.write("conf", text)
         return self.call(DAEMON, "--config=conf", "--check-config", *options, **more)
 
-    def start(self, text, *options, node=1, peer=None):
-        """Returns the process and its client port."""
+    def start(self, text, *options, node=1, peer=None, access=()):
+        """Returns the process and its client port. `access` has the lines of its access document."""
         self.write("conf", text)
         peer = peer or free_address()
         daemon = self.enterContext(Daemon(
             "--config=conf", "--listen=localhost:0", f"--peer-listen={peer}", f"--node-id={node}",
             *(options or ["--bootstrap", f"--peer=1={peer}"]), cwd=self.dir, env=self.env))
         self.nodes[node] = daemon.await_ready()
+        if access:
+            apply_access(["--config=conf", f"--peer=1={peer}"], *access, cwd=self.dir)
+            daemon.await_log("using the access document")
         return daemon, daemon.grpc
 
     def await_log(self, words, node=1):
@@ -47,14 +51,12 @@ class Programs(unittest.TestCase):
 
 class Options(Programs):
     def test_the_check_prints_settings_sources_and_numbers(self):
-        self.write("rules", "serial 4\na, b read x/ y/\n")
-        self.call(TOOL, "credential", ";a", "--add", "credentials")
-        printed = self.check(NODE + " rules = rules\ncredentials = credentials\nredis_password = hunter2\n",
-                             "--auto-replace", "1h30m", "--client-queries=5", SNAPSHOT_BYTES="2GiB\n").stdout
-        for line in ("rules = rules  # conf, line 4", "redis_password = (hidden)  # conf, line 6",
-                     "auto_replace = 5400000ms  # the command line", "client_queries = 5  # the command line",
+        printed = self.check(NODE + " rules = Cluster\nzone = a\nredis_password = hunter2\n",
+                             "--auto-replace", "1h30m", "--name-waits=5", SNAPSHOT_BYTES="2GiB\n").stdout
+        for line in ("rules = cluster  # conf, line 4", "redis_password = (hidden)  # conf, line 6",
+                     "auto_replace = 5400000ms  # the command line", "name_waits = 5  # the command line",
                      "snapshot_bytes = 2147483648  # the environment variable FENCELOCK_SNAPSHOT_BYTES",
-                     "cluster = fencelock  # default", "access: 4 rules (serial 4), 1 credentials"):
+                     "cluster = fencelock  # default", "access: the cluster's access document"):
             self.assertIn(line, printed.splitlines())
 
     def test_a_pasted_character_is_named_as_the_cause(self):
@@ -87,9 +89,23 @@ class Options(Programs):
                      'prefix_holds = "all"=5', "strict_prefix = allowance/", "strict_prefix = shared things/",
                      "metrics_prefix = all", "audit_log = ./stdout", "audit_log = none", "audit_log = /dev/stdout"):
             self.check(f"{NODE}{line}\n")
-        for prefix, code in ('""', 64), ("a/, ''", 64), ("*", 0):
-            done = self.check(NODE, RULES=self.write("rules", f"serial 1\na read {prefix}\n"), code=code)
-            self.assertEqual("line 2 has an empty prefix" in done.stderr, code != 0)
+        for prefix, code in ('""', 64), ("a/, ''", 64), ("*", 69):
+            done = self.call(TOOL, "access", "apply", self.write("access", f"serial 1\na read {prefix}\n"),
+                             "--timeout=100ms", ENDPOINTS=free_address(), code=code)
+            self.assertEqual("line 2 has an empty prefix" in done.stderr, code == 64)
+
+    def test_a_setting_that_the_access_document_has_replaced_is_refused_with_the_upgrade_step(self):
+        for name, value in (("rules", "/etc/rules"), ("credentials", "/etc/credentials"), ("client_acquires", "5"),
+                            ("identity_acquires", "a=5, b=6"), ("client_queries", "5"), ("client_sessions", "5"),
+                            ("client_holds", "5"), ("client_waits", "0")):
+            option = f"--{name.replace('_', '-')}"
+            for place, done in ((f'"{name}" in line 4', self.check(f"{NODE}{name} = {value}\n", code=64)),
+                                (f'"{name}" in line 4', self.check(f"{NODE}{name} = {value}\n", "--rules=cluster", code=64)),
+                                (option, self.check(NODE, option, value, code=64)),
+                                (f"FENCELOCK_{name.upper()}", self.check(NODE, code=64, **{name.upper(): value}))):
+                self.assertRegex(done.stderr, f"{place} .* 0.13.0 .*access import.*rules = cluster.*reload.*teams.md\n")
+        self.assertIn("access import", self.check(NODE, code=64, CREDENTIALS_FILE="/etc/credentials").stderr)
+        self.check(NODE, IDENTITY_ACQUIRES="")
 
     def test_the_variables_of_kubernetes_of_clients_and_of_start_scripts_are_harmless(self):
         variables = dict.fromkeys(("TOKEN", "TOKENS", "FAST_TOKEN", "NAME", "SESSION", "SLOT", "SLOTS", "LEASE_MS",
@@ -407,7 +423,6 @@ class Certificates(Programs):
         self.await_log("is for spiffe://example/node, not for spiffe://example/other", node=3)
 
     def test_the_examples_pass_also_without_any_one_comment_sign(self):
-        self.write("certs/rules", "serial 1\nops all *\n")
         self.write("certs/ops.secret", self.call(TOOL, "credential", "ops", "--add", "certs/credentials").stdout)
         root = pathlib.Path(ROOT)
         pages = [root / "README.md", *root.glob("docs/**/*.md"), *root.glob("clients/*/README.md")]
@@ -441,10 +456,8 @@ class Clients(Programs):
     def setUp(self):
         super().setUp()
         self.secret = self.call(TOOL, "credential", "ops", "--add", "credentials").stdout
-        self.write("rules", "serial 1\nops all *\n")
         self.write("secret", f"\ufeff{self.secret.strip()} \r\n")
-        _, self.endpoint = self.start(NODE + "rules = rules\ncredentials = credentials\n")
-        self.await_log("serial 1")
+        _, self.endpoint = self.start(NODE, access=["ops all *", (self.dir / "credentials").read_text()])
         self.ls = [TOOL, "ls", "--timeout=1m"]
         self.run_with_lock = [TOOL, "run", "a/1", "--timeout=1m", "--"]
 
@@ -511,15 +524,6 @@ class Clients(Programs):
         done = self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTIALS="credentials", code=77)
         self.assertEqual(done.stderr.count("did you mean FENCELOCK_CREDENTIAL?"), 1)
         self.assertIn("client.conf is not read", done.stderr)
-
-    def test_a_reload_says_which_access_stays(self):
-        self.write("credentials", "mistake\n")
-        self.await_log("removed credentials stay valid")
-        self.call(*self.ls, ENDPOINTS=self.endpoint, CREDENTIAL=self.secret)
-        self.write("conf", NODE)
-        self.write("credentials", "# still none\n")
-        self.await_log("keeps its access rules")
-        self.call(*self.ls, ENDPOINTS=self.endpoint, code=77)
 
     def test_endpoints_and_secrets_come_in_any_form(self):
         down = free_address()

@@ -1,6 +1,4 @@
 """A cluster says what it supports, does it, and refuses what it does not know."""
-import pathlib
-import signal
 import unittest
 
 from rig import Bed, wait_for
@@ -8,32 +6,21 @@ from rig.calls import error_of, lock_pb2
 from rig.sessions import Session
 
 
-def write_rules(bed, serial, teams):
+def document(serial, teams):
     """Clients without a name may acquire only under serial-N/, and read everything."""
-    lines = [f"serial {serial}", "anonymous read,admin *", f"anonymous acquire serial-{serial}/"]
+    lines = ["anonymous read,admin *", f"anonymous acquire serial-{serial}/"]
     lines += [f"spiffe://production.example.org/ns/team-{team}/sa/{account} acquire,read team-{team}/"
               for team in range(teams) for account in ("api", "worker", "cron")]
-    path = pathlib.Path(bed.dir, "rules")
-    path.write_text("\n".join(lines) + "\n")
-    return ["--rules", str(path)]
-
-
-def wait_for_rules(bed, serial):
-    wait_for(lambda: all(f"using the access rules with serial {serial}" in bed.log(i) for i in bed.nodes), "the rules")
+    return lines
 
 
 class Features(unittest.TestCase):
     def test_nearly_4_mib_of_rules_reach_all_nodes_and_survive_a_restart(self):
-        bed = Bed(nodes=3)
-        bed.options = write_rules(bed, 1, teams=1)
-        with bed:
+        with Bed(nodes=3, access=document(1, teams=1)) as bed:
             session = Session(bed, ttl_ms=600000)
             wait_for(lambda: "large_rules" in session.retry(lambda stub: stub.GetFeatures()).features, "the feature")
-            write_rules(bed, 2, teams=20000)
-            bed.nodes[1].process.send_signal(signal.SIGHUP)
-            wait_for_rules(bed, 2)
+            bed.apply(*document(2, teams=16000))
             bed.kill(*bed.nodes)
-            bed.options = []
             for i in bed.nodes:
                 bed.start(i)
             self.assertTrue(session.acquire("serial-2/a").granted)

@@ -1,8 +1,6 @@
 """Sets, leases, values and slots over plain gRPC, crossed with rules, quotas, rates, restarts and restores."""
 import contextlib
 import json
-import pathlib
-import signal
 import unittest
 import uuid
 
@@ -10,6 +8,7 @@ import grpc
 
 from cluster.recovery.backup import Restored, backup
 from rig import Bed, wait_for
+from rig.access import OPEN
 from rig.calls import error_of
 from rig.streams import Stream
 
@@ -33,14 +32,9 @@ def queue(stub, at, **fields):
 
 
 @contextlib.contextmanager
-def node(*options, rules=None):
-    bed = Bed(nodes=1, options=options)
-    if rules:
-        path = pathlib.Path(bed.dir, "rules")
-        path.write_text("serial 1\nanonymous admin *\n" + rules)
-        bed.options += ["--rules", str(path)]
-    with bed:
-        wait_for(lambda: not rules or "using the access rules" in bed.log(1), "the rules")
+def node(*options, rules=None, limits=None):
+    access = ["anonymous admin *", rules] if rules else [*OPEN, f"* limit {limits}"] if limits else []
+    with Bed(nodes=1, options=options, access=access) as bed:
         wait_for(lambda: "leases" in bed.lock(1).GetFeatures().features, "the feature")
         yield bed, bed.lock(1)
 
@@ -98,9 +92,7 @@ class Kinds(unittest.TestCase):
     def test_more_time_needs_the_right_to_each_name(self):
         with node(rules="anonymous acquire *\n") as (bed, stub):
             both, one = lease(stub, "a/1", "b/1").lease_id, lease(stub, "a/2").lease_id
-            pathlib.Path(bed.dir, "rules").write_text("serial 2\nanonymous acquire a/\n")
-            bed.nodes[1].process.send_signal(signal.SIGHUP)
-            wait_for(lambda: bed.log(1).count("using the access rules") > 1, "the new rules")
+            bed.apply("anonymous acquire a/")
             with self.assertRaisesRegex(grpc.RpcError, "b/1"):
                 stub.ExtendLease(lease_id=both, name="a/1", lease_ms=2 * HOUR)
             self.assertLessEqual(stub.ExtendLease(lease_id=both).lease_ms, HOUR)
@@ -117,7 +109,7 @@ class Kinds(unittest.TestCase):
             self.assertTrue(lease(stub, "a", "b").granted)
 
     def test_quotas_count_each_name_and_each_block(self):
-        with node("--client-holds", "3", "--prefix-holds", "z/=2") as (_, stub):
+        with node("--prefix-holds", "z/=2", limits="holds=3") as (_, stub):
             self.assertEqual(error_of(lambda: lease(stub, "a", "b", "c", "d"))[1], "OVER_QUOTA")
             self.assertEqual(error_of(lambda: lease(stub, "z/1", "z/2", "z/3"))[1], "OVER_QUOTA")
             first = lease(stub, "a", "b", "c", min_hold_ms=HOUR)
@@ -130,12 +122,12 @@ class Kinds(unittest.TestCase):
             self.assertTrue(waiting.result().granted and lease(stub, "d").granted)
 
     def test_a_refusal_with_a_long_name_explains_itself_and_leaves_the_stream_open(self):
-        with node("--client-holds", "3") as (bed, stub):
+        with node(limits="holds=3") as (bed, stub):
             stream = Stream(bed, 1)
             self.addCleanup(stream.leave)
             for number, name in enumerate(LONG_NAMES, 1):
                 stream.say(acquire={"request_id": number, "locks": locks("a", "b", "c", name)})
-                self.assertIn("option client-holds", stream.hear("error").message)
+                self.assertIn("limit on holds", stream.hear("error").message)
                 stub.Acquire(name=name, mode="COUNTED", limit=2, lease_ms=HOUR, client=f"pool-{number}")
                 stream.say(acquire={"request_id": 10 + number, "locks": locks("a", name)})
                 self.assertRegex(stream.hear("error").message,
@@ -149,8 +141,8 @@ class Kinds(unittest.TestCase):
                 self.assertIn("add --limit 2", json.loads(done.stdout)["error"]["message"])
 
     def test_the_newest_request_takes_the_place_of_the_older_one_in_each_quota(self):
-        with node("--name-waits", "1", "--client-waits", "1", "--client-holds", "1", "--prefix-waits", "a=1",
-                  "--prefix-holds", "a=2") as (_, stub):
+        with node("--name-waits", "1", "--prefix-waits", "a=1", "--prefix-holds", "a=2",
+                  limits="waits=1 holds=1") as (_, stub):
             held = lease(stub, "a", client="holder")
             deploy = {"name": "a", "lease_ms": HOUR, "newest_only": True}
             older = queue(stub, "a", **deploy)
@@ -172,7 +164,7 @@ class Kinds(unittest.TestCase):
             self.assertEqual(next(e for e in events if e.token).client, "job")
 
     def test_rates_count_each_name(self):
-        with node("--client-acquires", "1") as (_, stub):
+        with node(limits="acquires=1") as (_, stub):
             self.assertTrue(lease(stub, *map(str, range(64))).granted)
             self.assertEqual(error_of(lambda: lease(stub, "a"))[1], "RATE_LIMITED")
 

@@ -383,9 +383,9 @@ class Refusals(Operator):
     def test_the_timer_fails_without_the_admin_right_even_if_it_sees_nothing_to_do(self):
         self.do("fencelock credential ops --add credentials > ops", endpoints="localhost")
         self.do("fencelock credential app --add credentials > app", endpoints="localhost")
-        (self.dir / "rules").write_text("serial 1\nops admin *\napp acquire app/\nanonymous read,acquire *\n")
         for name in "eu", "us":
-            self.start(name, "--rules", self.dir / "rules", "--credentials", self.dir / "credentials")
+            self.start(name).apply("ops admin *", "app acquire app/", "anonymous read,acquire *",
+                                   (self.dir / "credentials").read_text())
         Session(self.beds["eu"], ttl_ms=LONG_MS).acquire("us/a")
         self.write_table()
         said = self.do("FENCELOCK_CREDENTIAL_FILE=ops fencelock placement apply FILE --wait 0")

@@ -5,7 +5,7 @@ import unittest
 from typing import Any
 
 from placement_procedures import Operator
-from rig import Dev, call_http, replace_file, wait_for
+from rig import Dev, call_http, wait_for
 
 
 def lose(node: dict[str, Any], name: str, client: str = "worker") -> None:
@@ -76,13 +76,10 @@ class SickClusters(unittest.TestCase):
 
 class Refusal(Operator):
     def test_a_cluster_that_refuses_makes_the_list_incomplete(self) -> None:
-        rules = self.dir / "rules"
-        replace_file(rules, "serial 1", "anonymous all *")
         self.start("eu")
-        us = self.start("us", "--rules", str(rules))
+        us = self.start("us")
         self.create()
-        replace_file(rules, "serial 2", "anonymous acquire *")
-        us.nodes[1].process.send_signal(signal.SIGHUP)
+        us.apply("anonymous acquire *")
         wait_for(lambda: us.tool("history", "--lost", check=False).returncode == 77, "the new rules")
         listed = json.loads(self.do("fencelock history --lost --since now --json"))
         self.assertEqual((listed["complete"], listed["other_homes"]), (False, ["us"]))

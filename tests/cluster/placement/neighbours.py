@@ -80,7 +80,7 @@ class TwoClusters(unittest.TestCase):
 
 class QueryRate(TwoClusters):
     def test_a_command_waits_for_the_rate_of_each_of_its_queries(self) -> None:
-        self.start(client_queries="4", more_lines="".join(f"prefix team/{i}/ eu\n" for i in range(1000)))
+        self.start(queries="4", more_lines="".join(f"prefix team/{i}/ eu\n" for i in range(1000)))
         self.payments.Acquire(locks=[{"name": f"storm/{i}"} for i in range(4)], lease_ms=LONG_MS, client="alice")
         said = self.placement("move", "storm/", "us", "--wait", "0")
         self.assertRegex(said, r"(?s)(\nstorm/\d +eu [^\n]* alice){4}.*clusters: eu, us\n$")
@@ -88,12 +88,12 @@ class QueryRate(TwoClusters):
 
 class BusyQueryRate(TwoClusters):
     def test_a_busy_move_ends_although_it_needs_more_than_its_rate(self) -> None:
-        self.start(client_queries="15")
+        self.start(queries="15")
         self.move_busy_prefix(20)
         self.assertNotRegex(self.placement("show"), "\n(name|next) ")
 
     def test_a_signal_closes_the_move_of_a_command_that_has_used_up_its_rate(self) -> None:
-        self.start(client_queries="2")
+        self.start(queries="2")
         for _ in range(2):
             self.payments.Acquire(name="storm/pool", mode="SHARED", lease_ms=LONG_MS)
         move = self.begin_move("storm/")
@@ -132,7 +132,7 @@ class WaitingSets(TwoClusters):
 
 class HotLock(TwoClusters):
     def test_its_refusals_leave_a_team_the_rate_for_its_other_locks(self) -> None:
-        self.start(name_acquires="1", identity_acquires="reports=10")
+        self.start(name_acquires="1", reports_acquires="10")
         for i in range(5):
             reasons = [error_of(lambda: self.reports.Acquire(name="report/hot", lease_ms=LONG_MS))[1]
                        for _ in range(40)]

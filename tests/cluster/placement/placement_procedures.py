@@ -426,14 +426,18 @@ class Mistakes(Operator):
         wait_for(lambda: us.lock(1).GetFeatures().features, "format level 2")
         self.assertIn(f"still runs at 127.0.0.1:{us.peer_ports[1]}", restore(new, backup(us)[0]).stderr)
 
+    def start_with_rules(self, name, *options):
+        bed = self.start(name, *options)
+        bed.apply("anonymous all *")
+        return bed
+
     def test_replace_keeps_rules_and_strict_prefixes(self):
-        (self.dir / "rules").write_text("serial 1\nanonymous all *\n")
-        rules, strict = ("--rules", str(self.dir / "rules")), ("--strict-prefix", "us/pay/")
-        eu, us = self.start("eu", *rules, *strict), self.start("us", *rules, *strict)
+        strict = "--strict-prefix", "us/pay/"
+        eu, us = self.start_with_rules("eu", *strict), self.start_with_rules("us", *strict)
         self.create()
         us.kill(1)
         self.refuse("replace us new-1:3362", "lacks the access rules", eu, self.start("new", *strict))
-        self.refuse("replace us new-1:3362", "lacks the strict prefixes", eu, self.start("new", *rules))
+        self.refuse("replace us new-1:3362", "lacks the strict prefixes", eu, self.start_with_rules("new"))
         self.do("fencelock placement replace us new-1:3362 --old-ttl 0 --protection-may-differ")
 
     def test_replace_keeps_a_strict_prefix_of_which_the_lost_cluster_had_a_part(self):
@@ -506,10 +510,9 @@ class Mistakes(Operator):
         self.assertIn("node 1 ", self.shell("fencelock node remove 1").stderr)
 
     def test_a_move_keeps_rules_and_strict_prefixes(self):
-        (self.dir / "us").write_text("serial 1\nanonymous all *\n")
-        (self.dir / "eu").write_text("serial 2\nanonymous all *\nbilling acquire bill/\n")
-        eu = self.start("eu", "--rules", str(self.dir / "eu"), "--strict-prefix", "pay/out/")
-        us = self.start("us", "--rules", str(self.dir / "us"))
+        eu, us = self.start("eu", "--strict-prefix", "pay/out/"), self.start("us")
+        eu.apply("anonymous all *", "billing acquire bill/")
+        us.apply("anonymous all *")
         self.create()
         self.refuse("move bill/ us", "access rules", eu, us)
         for prefix in "pay/", "pay/out/1":

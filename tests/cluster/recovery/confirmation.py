@@ -35,11 +35,10 @@ class Confirmation(Operator):
         return beds
 
     def test_anybody_may_ask_about_a_cluster(self):
-        (self.dir / "rules").write_text("serial 1\nops all *\n")
         eu, _ = self.start("eu"), self.start("us")
         self.create()
         table = eu.lock(1).GetPlacement()
-        eu.kill(1), eu.start(1, "--rules", str(self.dir / "rules"))
+        eu.apply("ops all *")
         stub = eu.lock(1)
         wait_for(lambda: error_of(stub.GetPlacement)[0] == grpc.StatusCode.UNAUTHENTICATED, "the access rules")
         answer = stub.CheckCluster(cluster_id="0123456789abcdef")

@@ -1,6 +1,5 @@
 """Each limit on a connection, with as little input as reaches it. gateway/floods.py tests the limits under load."""
 import contextlib
-import hashlib
 import http.client
 import os
 import resource
@@ -12,6 +11,7 @@ from functools import partial
 
 from cluster.daemon.typed_input import NODE, TLS, Programs
 from rig import PATIENCE, TOOL, Daemon, ask_http, free_address, output, wait_for, within
+from rig.access import OPEN, secret_line
 
 SMALL = NODE + "disk_reserve = 4M\nhttp_listen = 127.0.0.1:0\n"
 DATA, HEADERS, RESET, SETTINGS, PING, GOAWAY, CONTINUATION = 0, 1, 3, 4, 6, 7, 9
@@ -102,9 +102,7 @@ class Limits(Programs):
 
     def test_only_authenticated_connections_are_never_closed_to_make_room(self):
         self.call(TOOL, "cert", "node-1", "--host=127.0.0.1")
-        valid, expired = (hashlib.sha256(secret).hexdigest() for secret in (b"valid", b"expired"))
-        self.write("credentials", f"ops sha256:{valid}\nops sha256:{expired} expires=2020-01-01\n")
-        node = self.start(f"{SMALL}{TLS}credentials = credentials\n")[0].await_log("became leader")
+        node = self.start(SMALL + TLS, access=[*OPEN, secret_line("ops", "valid"), secret_line("ops", "expired", -86400)])[0]
 
         def client(protocol, kind):
             """Returns a function that makes a request, and says whether the connection is still open."""
@@ -142,9 +140,8 @@ class Limits(Programs):
                          {who for who in clients if who[1] in ("certificate", "valid")})
 
     def test_authenticated_clients_are_refused_before_the_descriptors_run_out(self):
-        self.write("credentials", f"app sha256:{hashlib.sha256(b'secret').hexdigest()}\n")
         peer = free_address()
-        node = self.start(f"{SMALL}credentials = credentials\n", peer=peer)[0].await_log("became leader")
+        node = self.start(SMALL, peer=peer, access=[*OPEN, secret_line("app", "secret")])[0]
         resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (200, 200))
         request = PREFACE + call(("authorization", "Bearer secret"))
         first = self.connect(node.grpc)

@@ -20,8 +20,6 @@ class Exposure(unittest.TestCase):
         certs = Certs(str(cls.dir))
         cert, key = certs.make("node-1", hosts=["127.0.0.1"])
         cls.tls = [f"--tls-cert={cert}", f"--tls-key={key}", f"--tls-ca={certs.ca}"]
-        replace_file(f"{cls.dir}/rules", "serial 1", "ops all *")
-        tool("credential", "ops", "--add", "credentials", cwd=cls.dir)
 
     def check(self, *options, code=0, **variables):
         return run(DAEMON, "--check-config", *options, code=code, cwd=self.dir, env=environment(**variables)).stderr
@@ -32,16 +30,16 @@ class Exposure(unittest.TestCase):
         self.assertIn("FENCELOCK_TRUSTED_NETWORK=yes or trusted_network = yes\n", said)
 
     def test_each_port_with_each_protection(self):
-        closing = ["--rules=cluster", "--rules=rules", "--tls-client-certs=require"]
+        closing = ["--rules=cluster", "--tls-client-certs=require"]
         for port, has_tls, more in itertools.product(
                 ["listen", "http-listen", "peer-listen"], [False, True],
-                ["--cluster=other", "--credentials=credentials", "--tls-client-certs=no", *closing]):
+                ["--cluster=other", "--tls-client-certs=no", *closing]):
             if more.endswith("require") and not has_tls:
                 continue  # an error of its own
             with self.subTest(port=port, has_tls=has_tls, more=more):
                 options = [*NODE, f"--{port}=*:1", more, *(self.tls if has_tls else [])]
                 if has_tls and (port == "peer-listen" or more in closing):
-                    self.assertEqual(self.check(*options).count(" warn "), "credentials" in more)
+                    self.assertEqual(self.check(*options), "")
                 else:
                     self.assert_refused(self.check(*options, code=64), port, "access rules" if has_tls else "TLS")
 

@@ -1,6 +1,5 @@
 """Each way to withdraw access, crossed with each kind of open connection; and the mistakes that must close none."""
 import contextlib
-import hashlib
 import http.client
 import itertools
 import json
@@ -15,6 +14,7 @@ from types import SimpleNamespace
 import grpc
 
 from rig import PATIENCE, Bed, Certs, Daemon, at_once, free_address, replace_file, wait_for
+from rig.access import secret_line, secret_lines
 from rig.authority import CLIENT, PAST, Certificate
 from rig.calls import Stub, error_of, lock_pb2
 from rig.holders import Holders
@@ -22,7 +22,8 @@ from rig.streams import Stream
 from rig.web import metrics
 
 SUSPECT_NODE = 4
-RULES = "serial {}\ntester all *\ninnocent all *\n"
+RULES = "tester all *\ninnocent all *\n"
+SECRETS = secret_lines("suspect", "innocent")
 names = (f"lock/{number}" for number in itertools.count())
 
 
@@ -87,19 +88,12 @@ class Cluster(contextlib.ExitStack):
         self.pki = Pki(self.enter_context(tempfile.TemporaryDirectory()))
         for name in "suspect", "innocent":
             self.pki.make(name)
-        self.write_credentials("suspect", "innocent")
-        replace_file(self.pki.dir / "rules", RULES.format(1), "suspect all *")
-        self.access = ["--credentials", self.pki.dir / "credentials", "--rules", self.pki.dir / "rules"]
-        self.bed = Bed(n_nodes, certs=self.pki, http=True, options=self.access)
+        self.bed = Bed(n_nodes, certs=self.pki, http=True, access=[RULES, "suspect all *", *SECRETS])
 
     def __enter__(self):
         self.enter_context(self.bed)
         wait_for(lambda: all(error_of(self.bed.lock(i).ListSessions)[1] is None for i in self.bed.nodes), "the rules")
         return self
-
-    def write_credentials(self, *identities):
-        replace_file(self.pki.dir / "credentials",
-                     *(f"{name} sha256:{hashlib.sha256(name.encode()).hexdigest()}" for name in identities))
 
     def stub(self, address, who, secret=None):
         stub = Stub(address, secret, self.pki.credentials(who), user_agent=next(names))  # so it shares no connection
@@ -155,8 +149,7 @@ class Cluster(contextlib.ExitStack):
 
     def gateway(self, name):
         self.pki.make(name, ["127.0.0.1"])
-        gateway = Daemon("--gateway", "--listen", free_address(), *self.bed.cluster_options(), *self.pki.options(name),
-                         *self.access)
+        gateway = Daemon("--gateway", "--listen", free_address(), *self.bed.cluster_options(), *self.pki.options(name), "--rules=cluster")
         return self.grants_through(self.enter_context(gateway).await_ready().grpc)
 
     def peer(self, node):
@@ -187,8 +180,8 @@ WAYS = {
     "a revoked CA": (lambda cluster: cluster.pki.revoke(by_other_root=[cluster.pki.intermediate]),
                      False, 1, CLIENTS + SERVERS),
     "a dropped CA": (lambda cluster: cluster.pki.trust(cluster.pki.root.pem), False, 1, CLIENTS + SERVERS),
-    "a deleted secret": (lambda cluster: cluster.write_credentials("innocent"), True, 1, CLIENTS),
-    "a deleted rule": (lambda cluster: replace_file(cluster.pki.dir / "rules", RULES.format(2)), False, 1, CLIENTS),
+    "a deleted secret": (lambda cluster: cluster.bed.apply(RULES, "suspect all *", secret_line("innocent")), True, 1, CLIENTS),
+    "a deleted rule": (lambda cluster: cluster.bed.apply(RULES, *SECRETS), False, 1, CLIENTS),
     "a removed node": (lambda cluster: cluster.bed.tool("node", "remove", SUSPECT_NODE, ids=[1]), False, SUSPECT_NODE,
                        (*CLIENTS, "peer")),
 }

@@ -1,6 +1,5 @@
 """Every call of the API as another team, and as a stranger (A4, A6). The calls come from proto/, and their arguments
 are chosen by the names of their fields. So a new call is tested as soon as it exists."""
-import hashlib
 import itertools
 import json
 import os
@@ -12,10 +11,11 @@ import unittest
 import grpc
 from google.protobuf.json_format import MessageToDict
 
-from rig import Bed, Redis, ask_http, replace_file, wait_for
+from rig import Bed, Redis, ask_http, wait_for
+from rig.access import secret_lines
 from rig.calls import Stub, admin_pb2, error_of, lock_pb2
 
-RULES = "serial 1\npayments acquire,read,watch secret/\nbilling acquire,read,watch,force bill/\nops all *\n"
+RULES = "payments acquire,read,watch secret/\nbilling acquire,read,watch,force bill/\nops all *\n"
 BUSY, IDLE = "secret/busy", "secret/idle"
 # These change with any request, or are the caller's own.
 VOLATILE = re.compile(r"_ms$|_index$|^(index|request_id|session_id|nodes)$")
@@ -82,13 +82,10 @@ class OtherTeam(unittest.TestCase):
 
     def setUp(self):
         directory = self.enterContext(tempfile.TemporaryDirectory())
-        credentials, rules, self.audit = (os.path.join(directory, name) for name in ("credentials", "rules", "audit"))
-        replace_file(credentials, *(f"{who} sha256:{hashlib.sha256(who.encode()).hexdigest()}"
-                                    for who in ("payments", "billing", "ops")))
-        replace_file(rules, RULES)
+        self.audit = os.path.join(directory, "audit")
         redis = self.enterContext(Redis())
-        self.bed = Bed(nodes=1, http=True, options=[
-            "--credentials", credentials, "--rules", rules, "--audit-log", self.audit, "--redis", redis.address,
+        self.bed = Bed(nodes=1, http=True, access=[RULES, *secret_lines("payments", "billing", "ops")], options=[
+            "--audit-log", self.audit, "--redis", redis.address,
             "--metrics-prefix", "secret/", "--metrics-prefix", "bill/", "--name-acquires", "3"])
         self.bed.credential = "ops"
         self.enterContext(self.bed)

@@ -1,8 +1,6 @@
-"""Who may what, on real nodes: an intruder with another's session, a forbidden prefix, an unknown credential, an old file
-of rules on one gateway; and the right people, whose locks survive all changes."""
-import hashlib
+"""Who may what, on real nodes: an intruder with another's session, a forbidden prefix, an unknown
+credential; and the right people, whose locks survive all changes."""
 import os
-import signal
 import subprocess
 import tempfile
 import time
@@ -11,6 +9,7 @@ import unittest
 import grpc
 
 from rig import TOOL, Bed, Process, ask_http, replace_file, tool, wait_for
+from rig.access import secret_line
 from rig.calls import Stub, error_of
 
 Code = grpc.StatusCode
@@ -19,12 +18,10 @@ MISSING = (Code.UNAUTHENTICATED, "CREDENTIAL_MISSING")
 UNKNOWN = (Code.UNAUTHENTICATED, "CREDENTIAL_UNKNOWN")
 EXPIRED = (Code.UNAUTHENTICATED, "CREDENTIAL_EXPIRED")
 
-RULES = """serial 2
-payments acquire,read,watch pay/
+RULES = """payments acquire,read,watch pay/
 billing  acquire,read,watch bill/
 ops      all *
 """
-OPEN_RULES = "serial 1\n* all *\nanonymous all *\n"
 
 
 def refusal(call):
@@ -34,20 +31,7 @@ def refusal(call):
 class Rights(unittest.TestCase):
     def setUp(self):
         self.dir = self.enterContext(tempfile.TemporaryDirectory())
-        self.credentials = {}  # identity: line
-        for who in ("payments", "billing", "ops"):
-            self.credentials[who] = self.line(who, who)
-        self.write("credentials", *self.credentials.values())
-        self.write("rules", RULES)
-        self.write("old", OPEN_RULES)
-
-    @staticmethod
-    def line(who, secret, seconds_left=None):
-        """The secret is the identity, for those who read the test."""
-        line = f"{who} sha256:{hashlib.sha256(secret.encode()).hexdigest()}"
-        if seconds_left is not None:
-            line += time.strftime(" expires=%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + seconds_left))
-        return line
+        self.credentials = {who: secret_line(who) for who in ("payments", "billing", "ops")}
 
     def path(self, name):
         return os.path.join(self.dir, name)
@@ -56,12 +40,10 @@ class Rights(unittest.TestCase):
         replace_file(self.path(name), *lines)
 
     def bed(self):
-        """Node 3 has an old file of rules, which allows everything to everybody."""
-        bed = Bed(nodes=3, options=["--credentials", self.path("credentials")], http=True)
+        bed = Bed(nodes=3, access=[RULES, *self.credentials.values()], http=True)
         bed.credential = "ops"
         for i in bed.nodes:
-            bed.own_options[i] = ["--rules", self.path("old" if i == 3 else "rules"),
-                                  "--audit-log", self.path(f"audit{i}")]
+            bed.own_options[i] = ["--audit-log", self.path(f"audit{i}")]
         return bed
 
     def stub(self, bed, i, who):
@@ -76,8 +58,8 @@ class Rights(unittest.TestCase):
         return stubs
 
     def gateway(self, bed):
-        """A gateway alone, with the old file; its address."""
-        return self.enterContext(bed.gateway("--credentials", self.path("credentials"), "--rules", self.path("old"))).grpc
+        """A gateway alone, without `rules`; its address."""
+        return self.enterContext(bed.gateway()).grpc
 
     def assert_intruder_gets_nowhere(self, stubs, session):
         """`stubs` of billing, at any door; the session is that of payments, and holds pay/held."""
@@ -121,7 +103,7 @@ class Rights(unittest.TestCase):
                 self.assertEqual(refusal(getattr(nobody, call)), MISSING)
             self.assertEqual(refusal(lambda: nobody.KeepAlive(session_id=session)), MISSING)
 
-            # The node with the old file leads, and all of them come back from their disks.
+            # Another node leads, and all of them come back from their disks.
             if bed.leader() != 3:
                 bed.lock(bed.leader()).TransferLeader(node_id=3)
             wait_for(lambda: bed.leader() == 3, "node 3 to lead")
@@ -133,28 +115,20 @@ class Rights(unittest.TestCase):
             self.assert_intruder_gets_nowhere(stubs["billing"].values(), session)
             self.assertEqual(payments.Describe(name="pay/held").holders[0].token, held)
             payments.Release(session_id=session, name="pay/held", token=held)
-            wait_for(lambda: "To apply the file, raise its serial" in bed.log(3), "node 3 to say that its file is old")
             with open(self.path("audit1")) as audit:
                 lines = audit.read()
             self.assertIn('what=Acquire who="billing" from="127.0.0.1:', lines)
             self.assertNotIn("made-up", lines)
 
-    def test_new_files_count_at_once_and_bad_ones_change_nothing(self):
+    def test_a_new_document_counts_at_once(self):
         with self.bed() as bed:
             stubs = self.secured(bed)
             payments, billing = stubs["payments"][2], stubs["billing"][1]
             session = payments.create_session(ttl_ms=60000)
             held = payments.Acquire(session_id=session, name="pay/held").token
 
-            def said(text):
-                return lambda: text in bed.log(1)
-
-            # Without a signal: the files are looked at.
-            self.write("rules", RULES.replace("serial 2", "serial 3").replace("pay/", "pay/ for ever"))
-            wait_for(said("line 2 must be WHO RIGHTS NAMES"), "the log's word on the bad file")
-            self.assertTrue(payments.Acquire(session_id=session, name="pay/more").granted)
-            self.write("rules", "serial 3", "billing acquire pay/", "ops all *")
-            bed.nodes[1].process.send_signal(signal.SIGHUP)
+            rules = "billing acquire pay/\nops all *"
+            bed.apply(rules, *self.credentials.values())
             wait_for(lambda: refusal(lambda: payments.Acquire(session_id=session, name="pay/new")) == DENIED, "new rules")
             # What was held stays, and can be given back.
             payments.KeepAlive(session_id=session)
@@ -165,13 +139,13 @@ class Rights(unittest.TestCase):
             self.assertTrue(billing.Acquire(session_id=other, name="pay/held").granted)
 
             # An end that has come, then a line that is gone.
-            self.write("credentials", self.line("payments", "payments", -60), self.credentials["ops"])
+            bed.apply(rules, secret_line("payments", "payments", -60), self.credentials["ops"])
             wait_for(lambda: refusal(payments.CreateSession) == EXPIRED, "the credential's end")
             payments.KeepAlive(session_id=session)
             wait_for(lambda: refusal(billing.CreateSession) == UNKNOWN, "the other to be taken back")
-            self.write("credentials", self.credentials["ops"])
+            bed.apply(rules, self.credentials["ops"])
             wait_for(lambda: refusal(lambda: payments.KeepAlive(session_id=session)) == UNKNOWN, "the line to be gone")
-            self.write("credentials", self.line("payments", "renewed"), self.credentials["ops"])
+            bed.apply(rules, secret_line("payments", "renewed"), self.credentials["ops"])
             renewed = self.stub(bed, 2, "renewed")
             wait_for(lambda: refusal(lambda: renewed.KeepAlive(session_id=session))[0] == Code.OK, "the new one")
 
@@ -190,37 +164,37 @@ class Rights(unittest.TestCase):
             self.assertIn("credential", refused.stderr)
             self.assertNotIn("lost", refused.stderr)
 
-            # A command goes on under its lock while the credential is renewed, file by file.
+            # A command goes on under its lock while the credential is renewed.
             self.write("payments.secret", "payments")
             command = self.enterContext(Process(TOOL, "run", "pay/long", "--ttl", "3s", "--", "sleep", "60", env=env,
                                                 stderr=subprocess.PIPE))
             ops = self.stub(bed, 1, "ops")
             wait_for(lambda: ops.Describe(name="pay/long").holders, "the command to have its lock")
-            self.write("credentials", self.credentials["payments"], self.line("payments", "renewed"), self.credentials["ops"])
+            bed.apply(RULES, self.credentials["payments"], secret_line("payments", "renewed"), self.credentials["ops"])
             renewed = self.stub(bed, 1, "renewed")
             wait_for(lambda: refusal(renewed.Status)[0] == Code.OK, "the new credential to count")
             self.write("payments.secret", "renewed")
-            self.write("credentials", self.line("payments", "renewed"), self.credentials["ops"])
+            bed.apply(RULES, secret_line("payments", "renewed"), self.credentials["ops"])
             old = [self.stub(bed, i, "payments") for i in bed.nodes]
             wait_for(lambda: all(refusal(stub.Status) == UNKNOWN for stub in old), "the old one to be gone")
             token = ops.Describe(name="pay/long").holders[0].token
             time.sleep(3.5)  # longer than its TTL: it needs heartbeats
             self.assertEqual([h.token for h in ops.Describe(name="pay/long").holders], [token])
             # And without any it is told why its lease ends.
-            self.write("credentials", self.credentials["ops"])
+            bed.apply(RULES, self.credentials["ops"])
             _, said = command.communicate(timeout=60)
             self.assertEqual(command.returncode, 76, said)
             self.assertIn("unknown credential", said)
 
     def test_a_new_credential_is_its_owners_alone(self):
-        with open(self.path("credentials"), "a") as file:
-            file.write("# a line without its end")
+        with open(self.path("credentials"), "w") as file:
+            file.write(RULES + "# a line without its end")
         with open(self.path("new.secret"), "w") as file:
             os.chmod(file.name, 0o644)
             subprocess.run([TOOL, "credential", "new", "--add", self.path("credentials")], stdout=file, check=True, timeout=60)
         self.assertEqual(os.stat(self.path("new.secret")).st_mode & 0o777, 0o600)
         with open(self.path("new.secret")) as secret, open(self.path("credentials")) as credentials:
-            self.assertEqual(credentials.read().splitlines()[-1], self.line("new", secret.read().strip()))
+            self.assertEqual(credentials.read().splitlines()[-1], secret_line("new", secret.read().strip()))
 
     def test_the_http_port_obeys_the_same_rules(self):
         with self.bed() as bed:
@@ -247,7 +221,7 @@ class Rights(unittest.TestCase):
                 stubs["payments"][1].Acquire(session_id=session, name="pay/busy")
             wait_for(lambda: any('name="pay/busy"' in self.metrics(bed, i, "ops") for i in bed.nodes), "the busiest names")
             self.assertFalse(any("pay/busy" in self.metrics(bed, i, "billing") for i in bed.nodes))
-            self.assertIn("fencelock_rules_serial 2\n", self.metrics(bed, 1, "billing"))
+            self.assertIn("fencelock_rules_serial 1\n", self.metrics(bed, 1, "billing"))
             self.assertIn("fencelock_gateway_unknown_credentials_total 4\n", self.metrics(bed, 1, "billing"))
             self.assertEqual(ask("POST", "/v1/AdminService/ForceRelease", "ops", force)[0], 200)
 

@@ -13,7 +13,7 @@ from rig import TOOL, Dev, Redis, ask_http, call_http, output, throw_away_node, 
 from rig.near_misses import near_misses
 
 SMALL = NODE + "disk_reserve = 4M\nhttp_listen = 127.0.0.1:0\n"
-RULES = "rules = rules\ncredentials = credentials\n"
+RULES = "rules = cluster\n"
 
 
 def digest(secret):
@@ -54,10 +54,9 @@ class Secrecy(Programs):
     def test_a_credential_and_its_hash_must_match_exactly(self):
         secret = "fencelock_" + "ab" * 32
         hashes = [digest(secret), *(miss for miss in near_misses(digest("other")) if len(miss) == 64)]
-        self.write("credentials", "".join(f"ops sha256:{text}\n" for text in hashes) +
-                   f"ops sha256:{digest('old')} expires=2020-01-01\nidle sha256:{digest('idle')}\n")
-        self.write("rules", "serial 1\nops all *\n")
-        node = self.start(SMALL + RULES)[0]
+        node = self.start(SMALL + RULES, access=[
+            "ops all *", *(f"ops sha256:{text}" for text in hashes), f"ops sha256:{digest('old')} expires=2020-01-01",
+            f"idle sha256:{digest('idle')}"])[0]
         for path in "/metrics", "/v1/Monitor", "/v1/AdminService/Status", "/v1/LockService/List":
             def status(header):
                 return ask_http(node.http, path, headers={"Authorization": header}).status
@@ -68,9 +67,7 @@ class Secrecy(Programs):
                              [401, 401, 403], path)
 
     def test_status_reads_a_secret_from_a_named_pipe_only_once(self):
-        self.write("credentials", f"ops sha256:{digest('secret')}\n")
-        self.write("rules", "serial 1\nops all *\n")
-        endpoint = self.start(SMALL + RULES)[1]
+        endpoint = self.start(SMALL + RULES, access=["ops all *", f"ops sha256:{digest('secret')}"])[1]
         self.call(TOOL, "run", "a", "--wait=1m", "--", "true", ENDPOINTS=endpoint, CREDENTIAL="secret")
         endpoints = f"{endpoint},{endpoint.replace('127.0.0.1', 'localhost')}"
         for settings in {"CREDENTIAL_FILE": "pipe"}, {"CREDENTIAL": "secret", "REDIS_PASSWORD_FILE": "pipe"}:
@@ -83,9 +80,8 @@ class Secrecy(Programs):
                            for file in ("credentials", "unused"))
         passwords = ["first-password", "second-password"]
         redis = self.enterContext(Redis(requirepass=passwords[0]))
-        self.write("rules", "serial 1\nops all *\n")
         settings = f"{SMALL}{TLS}{RULES}log_level = debug\nredis = {redis.address}\nredis_password = "
-        node, endpoint = self.start(settings + passwords[0])
+        node, endpoint = self.start(settings + passwords[0], access=["ops all *", (self.dir / "credentials").read_text()])
         tls, seen = ssl.create_default_context(cafile=self.dir / "certs/ca.crt"), {}
         for credential, code in (secret, 0), (unknown, 77):
             for command in "run a --timeout=1m -- true", "backup saved", "status --json", "sessions", "history a":
@@ -106,7 +102,7 @@ class Secrecy(Programs):
             seen[path] = path.read_bytes().decode("latin-1")
         seen["check"] = str(self.check(f"{NODE}redis = a\nredis_sentinels = b\n", REDIS_SENTINEL_PASSWORD=passwords[0]))
         self.write("credentials", f"ops {secret}\n")
-        seen["wrong file"] = str(self.check(NODE + RULES, code=64))
+        seen["wrong file"] = str(self.call(TOOL, "access", "apply", "credentials", ENDPOINTS=endpoint, code=64).stderr)
         key = (self.dir / "certs/node-1.key").read_text().splitlines()[2]
         for text in secret[10:26], unknown[10:26], key, *passwords:
             self.assertEqual([where for where in seen if text in seen[where]], [], text)

@@ -145,16 +145,14 @@ class OpenDocument(Case):
     def test_the_import_of_an_open_cluster_admits_strangers_only_on_a_trusted_network(self):
         node = self.start_and_import(self.SECURED + "trusted_network = yes\n")
         self.assertEqual(self.open_ports(), EVERYTHING - {"peer port"})
-        replace_file(f"{self.dir}/rules", "serial 1", "ops all *")
-        for rules in RULES, "rules = rules\n":
-            self.configure(self.SECURED + rules)
-            node.send_signal(signal.SIGHUP)
-            wait_for(lambda: self.cli("sessions").returncode == 77, "the reload")
-            self.assertEqual(self.open_ports(), set())
-            self.assertRegex(self.cli("run", "job", "--", "true").stderr, "anonymous all.*team add.*trusted_network")
-            self.configure(self.SECURED + rules + "trusted_network = yes\n")
-            node.send_signal(signal.SIGHUP)
-            wait_for(lambda: self.cli("sessions").returncode == 0, "the reload")
+        self.configure(self.SECURED + RULES)
+        node.send_signal(signal.SIGHUP)
+        wait_for(lambda: self.cli("sessions").returncode == 77, "the reload")
+        self.assertEqual(self.open_ports(), set())
+        self.assertRegex(self.cli("run", "job", "--", "true").stderr, "anonymous all.*team add.*trusted_network")
+        self.configure(self.SECURED + RULES + "trusted_network = yes\n")
+        node.send_signal(signal.SIGHUP)
+        wait_for(lambda: self.cli("sessions").returncode == 0, "the reload")
 
     def test_a_restarted_node_is_closed_and_the_printed_remedy_admits_a_team(self):
         node = self.start_and_import(self.SECURED + "trusted_network = yes\n")
@@ -166,11 +164,6 @@ class OpenDocument(Case):
         secret = self.on(NODE, TOOL, "team", "add", "ops", "--admin", "--config=conf").stdout.strip()
         wait_for(lambda: self.cli("run", "job", "--", "true", CREDENTIAL=secret).returncode == 0, "the new team")
         self.assertEqual(self.open_ports(), set())
-
-    def test_a_file_that_admits_everybody_on_purpose_does_so_before_and_after_the_import(self):
-        replace_file(f"{self.dir}/rules", "serial 1", "* all *", "anonymous all *")
-        self.start_and_import(self.SECURED + "rules = rules\n")
-        self.assertEqual(self.open_ports(), EVERYTHING - {"peer port"})
 
     def test_fewer_rights_for_anonymous_clients_need_no_trusted_network(self):
         node = self.start_and_import(self.SECURED + "trusted_network = yes\n")

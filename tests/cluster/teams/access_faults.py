@@ -63,63 +63,8 @@ class Outages(Secured):
         self.bed.start(2)
         self.await_everywhere("payments")
 
-    def test_files_change_nothing_and_fail_the_check(self):
-        (self.dir / "rules").write_text("serial 999\nintruder all *\n")
-        (self.dir / "credentials").write_text(f"intruder sha256:{hash_of('old')}\n")
-        self.secrets["intruder"], before = "old", self.document()
-        self.bed.terminate(1)
-        self.bed.start(1, "--rules", self.dir / "rules", "--credentials", self.dir / "credentials")
-        self.await_everywhere("intruder", UNKNOWN)
-        self.await_problem("SETTINGS_IGNORED")
-        self.assertEqual(self.document(), before)
-        (self.dir / "credentials").write_text(f"other sha256:{hash_of('other')}\n")
-        wait_for(lambda: "nobody's access has changed" in self.bed.log(1), "the answer to the edit")
-        self.assertNotIn("these clients are refused", self.bed.log(1))
-        self.bed.terminate(1)
-        self.bed.start(1)
-        self.await_problem(None)
-
 
 class Import(Secured):
-    def start_with_files(self):
-        self.prepare()
-        self.secrets = {"ops": "ops", "team": "team"}
-        self.bed.credential = "ops"
-        (self.dir / "rules").write_text("serial 7\nops all *\nteam acquire,read team/\n")
-        for node in self.bed.nodes:
-            self.write_credentials(node, "ops", "team")
-            self.bed.own_options[node] = ["--rules", self.dir / "rules", "--credentials", self.dir / f"secrets-{node}",
-                                          "--client-holds=5", "--identity-acquires=team=100"]
-            self.bed.start(node)
-        self.through_peers("init")
-        self.await_everywhere("team")
-
-    def write_credentials(self, node, *names):
-        (self.dir / f"secrets-{node}").write_text("".join(f"{who} sha256:{hash_of(who)}\n" for who in names))
-
-    def levels(self):
-        return {node["format_level"] for node in self.json("status")["nodes"]}
-
-    def test_only_equal_files_are_imported_and_nothing_else_raises_the_level(self):
-        self.start_with_files()
-        self.await_problem(None)
-        self.assertIn("access import", self.tool("team", "add", "new", code=70).stderr)
-        self.assertIn("access import", self.through_peers("init", "--admin", "new", code=64).stderr)
-        self.write_credentials(3, "ops")
-        self.await_problem("SETTINGS_DIFFER")
-        self.assertIn("credentials", self.tool("access", "import", code=64).stderr)
-        self.write_credentials(3, "ops", "team")
-        self.await_problem(None)
-        self.tool("access", "import", who="team", code=77)
-        self.assertIn("ends the roll-back", self.tool("access", "import", "--dry-run").stderr)
-        self.assertEqual(self.levels(), {6})
-        self.assertIn("new backup", self.tool("access", "import").stderr)
-        self.assertEqual(self.document(), f"serial 8\n* limit holds=5\nops all *\nops sha256:{hash_of('ops')}\n"
-                         f"team acquire,read team/\nteam sha256:{hash_of('team')}\nteam limit acquires=100\n")
-        wait_for(lambda: self.levels() == {7}, "the new level")
-        self.await_problem("SETTINGS_IGNORED")
-        self.tool("access", "import", code=64)
-
     def test_an_open_cluster_stays_open_and_the_import_warns(self):
         bed = self.enterContext(Bed(nodes=1))
         self.assertIn("every client full access", bed.tool("access", "import").stderr)

@@ -34,11 +34,8 @@ class Secured(unittest.TestCase):
         self.bed.credential = self.secrets["ops"] = self.through_peers("init", "--admin", "ops").stdout.strip()
         self.await_everywhere("ops")
 
-    def node_settings(self):
-        return [*self.bed.cluster_options(), *self.certs.node_options(1, self.bed.nodes)]
-
     def through_peers(self, *arguments, **more):
-        return run(TOOL, *arguments, *self.node_settings(), env=environment(), **more)
+        return run(TOOL, *arguments, *self.bed.peer_port_options(), env=environment(), **more)
 
     def variables(self, who="ops", nodes=None):
         return environment(ENDPOINTS=self.bed.endpoints(nodes), CA=self.certs.ca, CREDENTIAL=self.secrets[who])

@@ -94,7 +94,7 @@ struct checker {
     struct timeline *time;
     uint64_t disturbed_until_us; /* end of faults and their consequences */
     uint64_t late_us;            /* maximum delay of an answer by the simulated network */
-    bool has_rules_files;        /* each gateway starts with access rules */
+    bool has_cluster_rules;      /* each gateway starts with access rules */
     bool clocks_are_off; /* clocks are outside the bound: do not check T1 and its consequences */
     unsigned false_statements;                    /* of enum statement */
     struct truth *clusters[CHECKER_CLUSTERS_MAX]; /* all that ever existed */

@@ -17,6 +17,7 @@ typedef unsigned long long ull;
 #define READER      "reader"
 /* The document with the serial N has the secrets N and N - 1, and this one. */
 #define LASTING_SECRET 0
+#define FIRST_SERIAL   2
 /* A gateway that is cut off needs seconds to notice, and then stays current for an election. */
 #define IN_FORCE_AFTER_US (10 * S)
 
@@ -36,7 +37,7 @@ struct documents {
     struct alarm next_change, next_read;
     struct call changes[WRITERS], read;
     char authorization[32];
-    uint64_t imported, latest; /* the serials of the first and the last document in the log */
+    uint64_t first, latest; /* the serials of the first and the last document in the log */
     struct {
         uint64_t since_us; /* at the latest */
         unsigned accepted; /* the variant of which its author was told so; 0: none */
@@ -72,7 +73,7 @@ static void hang_up(struct call *call, struct process *from)
 
 /* --- The log --- */
 
-/* After the import, the operator sets `rules = cluster`, but forgets some gateways. */
+/* After the first document, the operator sets `rules = cluster`, but forgets some gateways. */
 static void set_cluster_rules(struct region *g)
 {
     for (unsigned i = 0; i < g->options.gateways; i++)
@@ -91,8 +92,8 @@ static void follow_log(struct documents *d)
         return;
     if (!fl_rules_allow_all(fl_machine_rules(machine), FL_STR(RIGHTS_TEAM)))
         timeline_fail(d->region->time, "the administrator has locked itself out");
-    if (d->imported == 0) {
-        d->imported = d->latest = serial;
+    if (d->first == 0) {
+        d->first = d->latest = serial;
         set_cluster_rules(d->region);
     }
     FL_REQUIRE(serial < SERIALS_MAX);
@@ -103,7 +104,7 @@ static void follow_log(struct documents *d)
 /* Whether all gateways had to know this document by then. */
 static bool was_in_force(const struct documents *d, uint64_t serial, uint64_t at_us)
 {
-    return serial > d->imported && serial <= d->latest &&
+    return serial > d->first && serial <= d->latest &&
            d->serials[serial].since_us + IN_FORCE_AFTER_US <= at_us;
 }
 
@@ -114,9 +115,9 @@ static void note_acceptance(struct documents *d, const struct call *call)
     unsigned *accepted = &d->serials[call->serial].accepted;
 
     follow_log(d);
-    if (d->imported == 0 || d->latest < call->serial)
+    if (d->first == 0 || d->latest < call->serial)
         timeline_fail(d->region->time, "R4: a document was accepted, and is not in the log");
-    if (call->serial != 0 && *accepted != 0 && *accepted != call->variant)
+    if (*accepted != 0 && *accepted != call->variant)
         timeline_fail(d->region->time, "two documents with the serial %llu were accepted",
                       (ull)call->serial);
     *accepted = call->variant;
@@ -170,14 +171,10 @@ static void change(struct documents *d, struct call *call)
 
     hang_up(call, &d->admin);
     *call = (struct call){.all = d};
-    if (d->imported == 0) {
-        request.start = "import";
-    } else {
-        call->serial = d->latest + 1;
-        call->variant = (unsigned)between(d, 1U << RIGHTS_GUEST_NAMES, 4U << RIGHTS_GUEST_NAMES);
-        put_document(&text, call, timeline_one_in(d->region->time, 8));
-        request.document = (char *)text.data;
-    }
+    call->serial = d->first == 0 ? FIRST_SERIAL : d->latest + 1;
+    call->variant = (unsigned)between(d, 1U << RIGHTS_GUEST_NAMES, 4U << RIGHTS_GUEST_NAMES);
+    put_document(&text, call, timeline_one_in(d->region->time, 8));
+    request.document = (char *)text.data;
     send_call(call, &d->admin, hear_change, "/fencelock.v1.AdminService/SetAccess", &request.base);
     fl_buf_deinit(&text);
 }
@@ -189,10 +186,8 @@ static void on_next_change(void *ctx)
     follow_log(d);
     if (!d->region->has_clients)
         return;
-    /* Without rules, the import would give the guest all rights. */
-    if (fl_machine_rules(d->region->truth->machine) != NULL)
-        for (uint64_t n = between(d, 1, WRITERS); n > 0; n--)
-            change(d, &d->changes[n - 1]);
+    for (uint64_t n = between(d, 1, WRITERS); n > 0; n--)
+        change(d, &d->changes[n - 1]);
     alarm_set(&d->next_change, process_now_ms(&d->admin) + between(d, 200, 8000));
 }
 
@@ -209,7 +204,7 @@ static void check_admission(struct documents *d, const struct call *call)
 static void check_refusal(struct documents *d, const struct call *call,
                           const struct fl_rpc_status *status)
 {
-    if (call->serial == LASTING_SECRET && was_in_force(d, d->imported + 1, call->sent_us))
+    if (call->serial == LASTING_SECRET && was_in_force(d, d->first + 1, call->sent_us))
         timeline_fail(d->region->time, "a valid secret was refused for good, with %s",
                       fl_rpc_code_text(status->code));
 }
@@ -239,7 +234,7 @@ static void read_lock(struct documents *d)
 
     hang_up(&d->read, &d->reader);
     d->read = (struct call){.all = d, .serial = LASTING_SECRET};
-    if (d->latest > d->imported + age && !timeline_one_in(d->region->time, 4))
+    if (d->latest > d->first + age && !timeline_one_in(d->region->time, 4))
         d->read.serial = d->latest - age;
     snprintf(d->authorization, sizeof d->authorization, "Bearer secret-%llu", (ull)d->read.serial);
     request.name = "n0";
@@ -254,7 +249,7 @@ static void on_next_read(void *ctx)
     follow_log(d);
     if (!d->region->has_clients)
         return;
-    if (d->imported != 0)
+    if (d->first != 0)
         read_lock(d);
     alarm_set(&d->next_read, process_now_ms(&d->reader) + between(d, 20, 300));
 }
@@ -275,7 +270,7 @@ static void check_gateways(struct documents *d)
     struct region *g = d->region;
 
     follow_log(d);
-    if (d->imported == 0) /* it is refused while a gateway has a rules file that is not in force */
+    if (d->first == 0) /* faults may have hit every attempt */
         return;
     for (unsigned i = 0; i < g->options.gateways; i++)
         if (fl_rules_serial(fl_gateway_rules(g->gateways[i].gateway)) != d->latest)
@@ -292,6 +287,7 @@ void documents_play(struct world *world)
     region_draw(&options, &world->time);
     options.has_rules = true;
     options.has_restore = false; /* at which the operator chooses a document anew */
+    world->rights.has_administrator = true;
     d->region = world_add_region(world, &options);
     start(d, &d->admin, "admin", &d->next_change, on_next_change);
     start(d, &d->reader, READER, &d->next_read, on_next_read);

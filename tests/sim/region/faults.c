@@ -354,11 +354,22 @@ static void pause_some(struct region *g)
 
 /* --- Limits --- */
 
-static void set_limits(struct region *g, const struct fl_quotas *quotas)
+/* The limits of clients need an access document. */
+static void set_limits(struct region *g, uint32_t name_waits, const uint32_t limits[FL_TEAM_LIMITS])
 {
+    struct rights *rights = &g->world->rights;
+    const struct fl_document *document;
+
     for (unsigned i = 1; i <= g->options.nodes; i++)
         if (replica_is_up(&g->replicas[i]))
-            fl_node_set_quotas(fl_member_node(g->replicas[i].member), quotas);
+            fl_node_set_quotas(fl_member_node(g->replicas[i].member),
+                               &(struct fl_quotas){.name_waits = name_waits});
+    if (!g->options.has_rules || rights->has_administrator)
+        return;
+    memcpy(rights->limits, limits, sizeof rights->limits);
+    document = rights_add(rights, 0);
+    for (unsigned i = 0; i < g->options.gateways; i++)
+        gateway_host_apply(&g->gateways[i], document);
 }
 
 static void on_limits_off(void *ctx, uint64_t a, const void *data, size_t len)
@@ -366,22 +377,20 @@ static void on_limits_off(void *ctx, uint64_t a, const void *data, size_t len)
     (void)a;
     (void)data;
     (void)len;
-    set_limits(ctx, &(struct fl_quotas){0});
+    set_limits(ctx, 0, (uint32_t[FL_TEAM_LIMITS]){0});
 }
 
 static void limit_clients(struct region *g)
 {
-    struct fl_quotas quotas = {
-        .client_sessions = one_in(g, 2) ? 1 : 0,
-        .client_holds = (uint32_t)between(g, 0, 3),
-        .client_waits = (uint32_t)between(g, 0, 3),
-        .name_waits = (uint32_t)between(g, 0, 3),
-    };
+    uint32_t limits[FL_TEAM_LIMITS] = {[FL_TEAM_SESSIONS] = one_in(g, 2) ? 1 : 0};
+    uint32_t name_waits = (uint32_t)between(g, 0, 3);
 
+    limits[FL_TEAM_HOLDS] = (uint32_t)between(g, 0, 3);
+    limits[FL_TEAM_WAITS] = (uint32_t)between(g, 0, 3);
     count(g, FAULT_LIMITS);
     timeline_tell(g->time, "clients may hold %u locks and wait for %u, at each name %u (0: all)",
-                  quotas.client_holds, quotas.client_waits, quotas.name_waits);
-    set_limits(g, &quotas);
+                  limits[FL_TEAM_HOLDS], limits[FL_TEAM_WAITS], name_waits);
+    set_limits(g, name_waits, limits);
     timeline_in(g->time, between(g, S, 5 * S), on_limits_off, g, 0);
 }
 
@@ -648,7 +657,7 @@ void region_heal(struct region *g)
 {
     net_heal(g->net);
     g->net->drop = g->net->repeat = g->net->late = 0;
-    set_limits(g, &(struct fl_quotas){0});
+    set_limits(g, 0, (uint32_t[FL_TEAM_LIMITS]){0});
     for (unsigned i = 1; i <= g->options.nodes; i++) {
         struct replica *r = &g->replicas[i];
 

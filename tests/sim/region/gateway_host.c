@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/error.h"
+#include "gateway/internal.h"
 #include "identity/cluster_id.h"
 
 /* Time between connection attempts, and timeout of each. */
@@ -167,17 +168,47 @@ static void open_link(struct gateway_host *host, unsigned target)
     dial(link);
 }
 
+#define APPLY_AGAIN_MS 500
+
+/* Sends what the CLI's private gateway would send. */
+static void apply_document(void *ctx)
+{
+    struct gateway_host *host = ctx;
+    const struct fl_document *document = host->document;
+    uint64_t serial = fl_rules_serial(fl_gateway_rules(host->gateway));
+
+    if (document == NULL || document->serial <= serial)
+        return;
+    fl_router_tell_leader(host->gateway->router,
+                          &(struct fl_request){.type = FL_REQ_SET_ACCESS,
+                                               .identity = FL_OPERATOR,
+                                               .access.serial = document->serial,
+                                               .access.replaces = serial,
+                                               .access.rules = fl_rules_bytes(document->rules),
+                                               .access.items = fl_access_bytes(document->access),
+                                               .access.address = FL_STR("operator")});
+    alarm_set(&host->apply, process_now_ms(&host->process) + APPLY_AGAIN_MS);
+}
+
+void gateway_host_apply(struct gateway_host *host, const struct fl_document *document)
+{
+    host->document = document;
+    if (host->gateway != NULL)
+        alarm_set(&host->apply, process_now_ms(&host->process));
+}
+
 void gateway_host_start(struct gateway_host *host, const struct fl_gateway_config *config)
 {
-    struct fl_gateway_config complete = *config;
     char why[256];
 
-    complete.waits_for_rules = host->rules_file != NULL || host->has_cluster_rules;
     host->process.is_up = true;
     host->process.life++;
     gateway_host__loop_init(&host->loop, &host->process);
-    FL_REQUIRE(fl_gateway_new(&host->loop, &complete, &host->gateway, why) == FL_OK);
-    fl_gateway_offer_rules(host->gateway, host->rules_file);
+    FL_REQUIRE(fl_gateway_new(&host->loop, config, &host->gateway, why) == FL_OK);
+    fl_gateway_require_document(host->gateway, host->has_cluster_rules);
+    alarm_init(&host->apply, &host->process, apply_document, host);
+    if (host->document != NULL)
+        gateway_host_apply(host, host->document);
     for (unsigned i = 0; i < host->n_targets; i++)
         open_link(host, i);
 }
@@ -198,6 +229,7 @@ void gateway_host_end(struct gateway_host *host, bool is_silent)
     net_end_place(host->net, &host->process, is_silent);
     for (unsigned i = 0; i < host->n_targets; i++)
         alarm_set(&host->links[i].dial, UINT64_MAX);
+    alarm_set(&host->apply, UINT64_MAX);
     fl_gateway_free(host->gateway);
     gateway_host__loop_flush(&host->loop);
     gateway_host__loop_deinit(&host->loop);

@@ -3,6 +3,7 @@
 #ifndef FL_TESTS_SIM_GATEWAY_H
 #define FL_TESTS_SIM_GATEWAY_H
 
+#include "access/document.h"
 #include "gateway/gateway.h"
 #include "identity/lineage.h"
 #include "net.h"
@@ -35,8 +36,10 @@ struct gateway_host {
     const uint64_t *instance; /* as in the target of its own node; NULL: it has no node */
     bool chooses_cluster;     /* without a node. Otherwise it stands for one that is restarted */
     uint64_t chosen, reported[RPC_NODES_MAX];
-    const struct fl_rules *rules_file; /* that it reads at each start; may be NULL */
-    bool has_cluster_rules;            /* it starts with `rules = cluster` */
+    /* An operator applies it through the peer port, until the cluster has this or a later one. */
+    const struct fl_document *document; /* may be NULL */
+    struct alarm apply;
+    bool has_cluster_rules; /* it starts with `rules = cluster` */
     struct fl_loop loop;
     struct fl_gateway *gateway; /* NULL: down */
     struct gateway_host_target targets[RPC_NODES_MAX];
@@ -57,6 +60,8 @@ unsigned gateway_host_find(struct net *net, struct fl_str endpoints,
 /* Adds a node, also while the gateway runs. */
 void gateway_host_add_target(struct gateway_host *host, struct gateway_host_target target);
 void gateway_host_start(struct gateway_host *host, const struct fl_gateway_config *config);
+/* Sets `document`, also while the gateway is down. */
+void gateway_host_apply(struct gateway_host *host, const struct fl_document *document);
 /* Like SIGTERM. */
 void gateway_host_stop(struct gateway_host *host);
 /* Like kill -9; with `is_silent`, like a failure of the machine. */

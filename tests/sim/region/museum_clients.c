@@ -465,7 +465,8 @@ static void a_repeated_request_is_not_refused_for_its_own_hold(void)
     after(500);
     first = leader();
     for (unsigned i = 1; i <= 3; i++) {
-        fl_node_set_quotas(region->replicas[i].node, &(struct fl_quotas){.client_holds = 1});
+        fl_node_set_quotas(region->replicas[i].node,
+                           &(struct fl_quotas){.prefixes = {{"n", .holds = 1}}, .n_prefixes = 1});
         if (&region->replicas[i] != first)
             region->replicas[i].disk_factor = 1500; /* a write takes a second or so */
     }

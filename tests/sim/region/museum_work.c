@@ -191,7 +191,8 @@ static void a_try_is_not_refused_for_a_lock_released_before(void)
 
     a_warm_region_of(3);
     ann = &region->apps[ANN];
-    fl_node_set_quotas(leader()->node, &(struct fl_quotas){.client_holds = 1});
+    fl_node_set_quotas(leader()->node,
+                       &(struct fl_quotas){.prefixes = {{"n", .holds = 1}}, .n_prefixes = 1});
     lock_with_background_release(0);
     asks_as(ANN, 1, M, FL_EXCLUSIVE, 0);
     after(500);

@@ -61,17 +61,19 @@ void operator_draw(struct operator_options *options, bool has_table, struct time
     o->has_changes = o->has_rot = o->has_full_disks = o->has_force = o->clocks_are_off = false;
 }
 
-/* As docs/operations/placement.md says, all machines get the same file. */
-static void copy_rules_file(struct operator_desk *desk)
+/* As docs/operations/placement.md says, all clusters get the same document. */
+static void copy_document(struct operator_desk *desk)
 {
     struct world *w = desk->world;
-    const struct fl_rules *rules = rights_add(&w->rights, 0);
+    const struct fl_document *document = rights_add(&w->rights, 0);
 
     desk->process.identity = RIGHTS_TEAM;
-    w->checker.has_rules_files = true;
+    w->checker.has_cluster_rules = true;
     for (struct region *g = w->regions; g != w->regions + w->n_regions; g++)
-        for (unsigned i = 0; i < g->options.gateways; i++)
-            g->gateways[i].rules_file = rules;
+        for (unsigned i = 0; i < g->options.gateways; i++) {
+            g->gateways[i].has_cluster_rules = true;
+            gateway_host_apply(&g->gateways[i], document);
+        }
 }
 
 void operator_init(struct operator_desk *desk, struct world *world,
@@ -93,7 +95,7 @@ void operator_init(struct operator_desk *desk, struct world *world,
     for (unsigned i = 0; i < options->placed + options->spares; i++)
         operator_lose(desk, world_add_region(world, &region));
     if (region.has_rules)
-        copy_rules_file(desk);
+        copy_document(desk);
     for (unsigned i = 0; i < options->placed; i++)
         (void)operator_start_successor(desk, &world->regions[i], NULL);
     desk->first_used = world->regions[between(desk, 0, options->placed - 1)].truth;

@@ -2,43 +2,38 @@
 
 #include "base/assert.h"
 #include "base/error.h"
-#include "fake_system.h"
 #include "wish.h"
 
 #define CHOICES (1U << RIGHTS_GUEST_NAMES)
 
-static struct fl_rules *rules_new(uint64_t serial, unsigned names)
+const struct fl_document *rights_add(struct rights *rights, unsigned names)
 {
-    struct fl_buf bytes = FL_BUF_INIT;
-    struct fl_rules *rules;
+    struct fl_document *document = &rights->versions[rights->n++];
+    struct fl_buf text = FL_BUF_INIT;
+    char why[FL_TEXT_WHY_BYTES];
 
-    fl_access_rule_put(&bytes,
-                       &(struct fl_access_rule){FL_STR(RIGHTS_TEAM), FL_STR(""), FL_RIGHTS_ALL});
+    FL_REQUIRE(rights->n <= RIGHTS_VERSIONS_MAX);
+    fl_buf_printf(&text, "serial %u\n" RIGHTS_TEAM " all *\n", rights->n);
     for (unsigned name = 0; name < RIGHTS_GUEST_NAMES; name++)
         if ((names >> name & 1) != 0)
-            fl_access_rule_put(&bytes, &(struct fl_access_rule){FL_STR(RIGHTS_GUEST),
-                                                                fl_str_from(wish_name(name)),
-                                                                FL_RIGHT_ACQUIRE});
-    FL_REQUIRE(fl_rules_new(serial, fl_buf_str(&bytes), &rules) == FL_OK);
-    fl_buf_deinit(&bytes);
-    return rules;
-}
-
-const struct fl_rules *rights_add(struct rights *rights, unsigned names)
-{
-    rights->versions[rights->n] = rules_new(rights->n + 1, names);
-    return rights->versions[rights->n++];
+            fl_buf_printf(&text, RIGHTS_GUEST " acquire %s\n", wish_name(name));
+    for (enum fl_team_limit limit = 0; limit < FL_TEAM_LIMITS; limit++)
+        if (rights->limits[limit] != 0)
+            fl_buf_printf(&text, "* limit %s=%u\n", fl_team_limit_names[limit],
+                          rights->limits[limit]);
+    FL_REQUIRE(fl_document_parse(fl_buf_str(&text), NULL, document, why) == FL_OK);
+    fl_buf_deinit(&text);
+    return document;
 }
 
 void rights_give(struct rights *rights, struct gateway_host *host, unsigned names)
 {
-    if (rights->n == RIGHTS_VERSIONS_MAX || host->gateway == NULL ||
-        process_is_paused(&host->process))
+    /* The other half is kept for versions that change the limits. */
+    if (rights->n >= RIGHTS_VERSIONS_MAX / 2 || rights->has_administrator)
         return;
-    timeline_tell(host->process.time, "%s reads rules that give the guest the names %x",
+    timeline_tell(host->process.time, "%s gets a document that gives the guest the names %x",
                   host->process.name, names);
-    fake_system_enter(&host->process);
-    fl_gateway_offer_rules(host->gateway, rights_add(rights, names));
+    gateway_host_apply(host, rights_add(rights, names));
 }
 
 void rights_change(struct rights *rights, struct gateway_host *host)
@@ -49,7 +44,7 @@ void rights_change(struct rights *rights, struct gateway_host *host)
 void rights_deinit(struct rights *rights)
 {
     while (rights->n > 0)
-        fl_rules_free(rights->versions[--rights->n]);
+        fl_document_deinit(&rights->versions[--rights->n]);
 }
 
 bool rights_is_stranger(const struct fl_machine *machine, const struct fl_request *request)
@@ -73,7 +68,7 @@ bool rights_allow(const struct fl_machine *machine, const struct fl_effect *gran
 
 struct fl_str rights_keep(struct fl_str bytes)
 {
-    static struct fl_rules *kept[2 * CHOICES]; /* of files, and of documents */
+    static struct fl_rules *kept[2 * CHOICES]; /* with and without the reader of documents.c */
 
     for (unsigned i = 0; i < 2 * CHOICES; i++) {
         if (kept[i] == NULL)

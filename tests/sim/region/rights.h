@@ -11,17 +11,19 @@
 #define RIGHTS_TEAM         "team"
 #define RIGHTS_GUEST        "guest"
 #define RIGHTS_GUEST_NAMES  4
-#define RIGHTS_VERSIONS_MAX 512
+#define RIGHTS_VERSIONS_MAX 1024
 
-/* Each version of the rules file in a world; gateways borrow them. */
+/* Each version of the access document in a world; gateways borrow them. */
 struct rights {
-    struct fl_rules *versions[RIGHTS_VERSIONS_MAX];
+    struct fl_document versions[RIGHTS_VERSIONS_MAX];
     unsigned n;
+    uint32_t limits[FL_TEAM_LIMITS]; /* of each client, in the next versions */
+    bool has_administrator;          /* which makes all changes itself (documents.h) */
 };
 
 /* A new version. `names`: one bit for each name that the guest may acquire. */
-const struct fl_rules *rights_add(struct rights *rights, unsigned names);
-/* The operator gives a new version to this gateway, if it runs. */
+const struct fl_document *rights_add(struct rights *rights, unsigned names);
+/* The operator applies a new version on this gateway's machine. */
 void rights_give(struct rights *rights, struct gateway_host *host, unsigned names);
 /* The same, with any names. */
 void rights_change(struct rights *rights, struct gateway_host *host);

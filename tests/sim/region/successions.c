@@ -536,11 +536,12 @@ static void names_move_to_a_cluster_with_other_rules(struct operator_desk *desk)
     require(desk, try_apply(desk, "", "prefix n00 c1\n") == FL_OK, "P5: a move is refused");
 }
 
-static void a_successor_lacks_the_rules_file(struct operator_desk *desk)
+static void a_successor_lacks_the_document(struct operator_desk *desk)
 {
     create_table(desk);
     operator_lose(desk, at(desk, B));
-    at(desk, D)->gateways[0].rules_file = NULL;
+    at(desk, D)->gateways[0].document = NULL;
+    at(desk, D)->gateways[0].has_cluster_rules = false;
     at(desk, D)->options.replica.terms.needs_table = true;
     start_empty(desk, D);
     region_stop_clients(at(desk, D));
@@ -874,7 +875,7 @@ static const struct story {
     STORY(a_cluster_has_missed_two_replacements, 3, 2, 1),
     STORY(a_round_begins_while_calls_are_open, 3, 1, 1),
     STORY(names_move_to_a_cluster_with_other_rules, 2, 0, 1, .needs_rules = true),
-    STORY(a_successor_lacks_the_rules_file, 3, 1, 1, .needs_rules = true),
+    STORY(a_successor_lacks_the_document, 3, 1, 1, .needs_rules = true),
     STORY(another_service_takes_the_address_of_a_lost_cluster, 3, 0, 1),
     STORY(the_answers_come_after_the_election, 3, 1, 3),
     STORY(an_endpoint_of_the_coordinator_is_mistyped, 3, 1, 3),

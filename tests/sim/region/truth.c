@@ -81,7 +81,7 @@ static void check_rights(struct truth *t, const struct fl_effect *grant)
 {
     bool has_rules = fl_machine_rules(t->machine) != NULL;
 
-    if (!has_rules && t->checker->has_rules_files)
+    if (!has_rules && t->checker->has_cluster_rules)
         timeline_fail(t->time, "A1: a new cluster grants before it has its rules");
     if (has_rules && grant->for_ms != 0 && !rights_allow(t->machine, grant))
         timeline_fail(t->time, "A2: a waiter gets %.*s without a rule", FL_STR_ARGS(grant->name));

@@ -9,8 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "access/credentials.h"
-#include "access/rules_file.h"
+#include "access/document.h"
 #include "base/alloc.h"
 #include "base/endpoint.h"
 #include "base/error.h"
@@ -152,7 +151,7 @@ static void write_daemon(struct typist *t)
     list(t, FORM(t, "peers", "peer"),
          FORM(t, "?=node-?.example:3363", "?=node-?.example", "?=tcp://node-?.example/"),
          one_to(t, 16));
-    setting(t, "rules", "/etc/rules;?", one_to(t, 99));
+    setting(t, "audit_log", "/etc/audit;?", one_to(t, 99));
     list(t, FORM(t, "strict_prefixes", "strict_prefix"), FORM(t, "p?/", "p?/*"), one_to(t, 60));
     setting(t, "zone", "eu-?", one_to(t, 9));
     list(t, "prefix_holds", FORM(t, "q?/=?", "q?/*=?", "q?/* = ?"), one_to(t, 5));
@@ -246,15 +245,14 @@ static void write_rules(struct typist *t)
     }
 }
 
-static int read_rules(struct reading *r)
+static int read_document(struct reading *r)
 {
-    struct fl_rules *rules;
+    struct fl_document document;
 
-    if (fl_rules_parse(r->file, &rules, r->why) < 0)
+    if (fl_document_parse(r->file, NULL, &document, r->why) < 0)
         return FL_E_INVALID;
-    fl_buf_put_u64(&r->meaning, fl_rules_serial(rules));
-    fl_buf_put_str(&r->meaning, fl_rules_bytes(rules));
-    fl_rules_free(rules);
+    fl_document_put(&r->meaning, document.serial, document.rules, document.access);
+    fl_document_deinit(&document);
     return FL_OK;
 }
 
@@ -262,6 +260,9 @@ static int read_rules(struct reading *r)
 
 static void write_credentials(struct typist *t)
 {
+    begin_line(t, "");
+    type(t, "ops all *");
+    end_line(t);
     for (unsigned i = one_to(t, 9); i > 0; i--) {
         begin_line(t, "");
         word(t, "team;?", one_to(t, 99));
@@ -276,23 +277,6 @@ static void write_credentials(struct typist *t)
                  one_to(t, 9));
         end_line(t);
     }
-}
-
-static int read_credentials(struct reading *r)
-{
-    struct fl_credentials *all;
-
-    if (fl_credentials_parse(r->file, (uint64_t[]){1, 2}, &all, r->why) < 0)
-        return FL_E_INVALID;
-    for (size_t i = 1; i <= fl_credentials_count(all); i++) {
-        const struct fl_credential *found =
-            fl_credentials_find(all, (uint8_t[FL_DIGEST_BYTES]){(uint8_t)(0xa0 + i)});
-
-        fl_buf_put_str(&r->meaning, found->identity);
-        fl_buf_put_u64(&r->meaning, found->expires_ms);
-    }
-    fl_credentials_free(all);
-    return FL_OK;
 }
 
 static void write_placement(struct typist *t)
@@ -418,14 +402,14 @@ TEST(client_conf_means_the_same_in_any_form)
     check_seeds((struct file_kind){write_client, read_client});
 }
 
-TEST(a_rules_file_means_the_same_in_any_form)
+TEST(a_rule_means_the_same_in_any_form)
 {
-    check_seeds((struct file_kind){write_rules, read_rules});
+    check_seeds((struct file_kind){write_rules, read_document});
 }
 
-TEST(a_credentials_file_means_the_same_in_any_form)
+TEST(a_secret_means_the_same_in_any_form)
 {
-    check_seeds((struct file_kind){write_credentials, read_credentials});
+    check_seeds((struct file_kind){write_credentials, read_document});
 }
 
 TEST(a_placement_file_means_the_same_in_any_form)
@@ -439,9 +423,9 @@ TEST(a_lookalike_in_a_prefix_or_identity_is_named_unless_it_is_quoted)
         int (*read)(struct reading *r);
         const char *pattern;
     } files[] = {
-        {read_rules, "serial 1\n\n\n? read a/\n"},
-        {read_rules, "serial 1\n\n\nops read a/, ?\n"},
-        {read_credentials, "\n\n\n? sha256:a1" ZEROS "\n"},
+        {read_document, "serial 1\n\n\n? read a/\n"},
+        {read_document, "serial 1\n\n\nops read a/, ?\n"},
+        {read_document, "ops all *\n\n\n? sha256:a1" ZEROS "\n"},
         {read_placement, "version 1\ncoordinator eu\ncluster eu a:1\nprefix ? eu\nprefix * eu\n"},
     };
 

@@ -24,6 +24,18 @@ static void *begin(void)
 
 FIXTURE(begin, fl_fast_sessions_free)
 
+static void limit_holds(uint64_t n)
+{
+    static struct fl_access *document;
+    struct fl_buf items = FL_BUF_INIT;
+
+    fl_access_free(document);
+    fl_access_item_put(&items, &(struct fl_access_item){.limit = FL_TEAM_HOLDS, .value = n});
+    assert_int_equal(fl_access_new(NULL, fl_buf_str(&items), &document), FL_OK);
+    fl_fast_sessions_set_access(gateway, document);
+    fl_buf_deinit(&items);
+}
+
 static void step(struct fl_fast_event event)
 {
     event.now_ms = now_ms;
@@ -353,7 +365,7 @@ TEST(a_lost_entry_is_restored_although_its_list_was_sealed)
 TEST(a_lock_that_was_released_elsewhere_leaves_the_quota)
 {
     hold();
-    fl_fast_sessions_set_quotas(gateway, &(struct fl_quotas){.client_holds = 1});
+    limit_holds(1);
     acquire(1, "b", "");
     answer(expect(FL_FAST_FX_READ), FL_OK, 0);
     answer(expect(FL_FAST_FX_ADD), FL_OK, 0); /* it has a note */
@@ -364,7 +376,7 @@ TEST(a_lock_that_was_released_elsewhere_leaves_the_quota)
 TEST(a_client_name_does_not_use_the_quota_of_an_identity)
 {
     hold();
-    fl_fast_sessions_set_quotas(gateway, &(struct fl_quotas){.client_holds = 1});
+    limit_holds(1);
     acquire(2, "b", "");
     identify("resizer", "");
     assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.status, FL_REPLY_OVER_QUOTA);
@@ -519,7 +531,7 @@ TEST(named_locks_need_no_right_and_fill_the_quota_of_their_owner)
 
     fl_access_rule_put(&bytes, &(struct fl_access_rule){FL_STR("ops"), FL_STR(""), FL_RIGHTS_ALL});
     assert_int_equal(fl_rules_new(1, fl_buf_str(&bytes), &rules), FL_OK);
-    fl_fast_sessions_set_quotas(gateway, &(struct fl_quotas){.client_holds = 1});
+    limit_holds(1);
     assert_true(fl_fast_name_hold(&named, "a", 7, 1));
     assert_true(fl_fast_name_hold(&named, "b", 8, 2));
     assert_true(fl_fast_name_hold(&named, "c", 9, 3));
@@ -542,11 +554,11 @@ TEST(named_locks_need_no_right_and_fill_the_quota_of_their_owner)
     fl_buf_deinit(&bytes);
     fl_buf_deinit(&named);
 
-    fl_fast_sessions_set_quotas(gateway, &(struct fl_quotas){.client_holds = 2});
+    limit_holds(2);
     acquire(2, "d", "payments");
     identify("another", "payments");
     assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.status, FL_REPLY_OVER_QUOTA);
-    fl_fast_sessions_set_quotas(gateway, &(struct fl_quotas){.client_holds = 3});
+    limit_holds(3);
     acquire(2, "d", "payments");
     expect(FL_FAST_FX_ACQUIRE);
 }

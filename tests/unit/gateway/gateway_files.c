@@ -1,11 +1,11 @@
-/* The operator's files about who may what: what stands in them, and how a fault is told. */
+/* The rules and secrets in an access document: what their lines mean, and how a fault is told. */
 #include "../test.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "access/credentials.h"
-#include "access/rules_file.h"
+#include "access/document.h"
 #include "base/error.h"
 
 /* Of "my-secret", as sha256sum gives it. */
@@ -14,6 +14,19 @@
 static const uint64_t key[2] = {3, 4};
 
 /* --- Rules --- */
+
+static int parse_rules(struct fl_str text, struct fl_warnings *warnings,
+                       struct fl_rules **ret_rules, char *why)
+{
+    struct fl_document document;
+    int r = fl_document_parse(text, warnings, &document, why);
+
+    if (r == FL_OK) {
+        fl_access_free(document.access);
+        *ret_rules = document.rules;
+    }
+    return r;
+}
 
 static bool may(const struct fl_rules *rules, const char *who, enum fl_right right,
                 const char *name)
@@ -35,7 +48,7 @@ TEST(rules_are_lines_of_identity_rights_and_names)
     char why[256] = "";
     struct fl_rules *rules;
 
-    if (fl_rules_parse(fl_str_from(text), &rules, why) < 0)
+    if (parse_rules(fl_str_from(text), NULL, &rules, why) < 0)
         fail_msg("%s", why);
     assert_true(fl_rules_serial(rules) == 2026121701);
     assert_true(may(rules, "payments", FL_RIGHT_ACQUIRE, "payout/1"));
@@ -58,7 +71,7 @@ TEST(a_doubtful_rule_allows_no_more_than_its_text_and_gets_a_warning)
     struct fl_rules *rules;
     char why[256];
 
-    assert_int_equal(fl_rules_parse_and_warn(FL_STR(text), &warnings, &rules, why), 0);
+    assert_int_equal(parse_rules(FL_STR(text), &warnings, &rules, why), 0);
     assert_int_equal(fl_rules_count(rules), 6);
     assert_true(may(rules, "Doe,Jo", FL_RIGHT_READ, "a/1"));
     assert_false(may(rules, "b", FL_RIGHT_READ, "x"));
@@ -82,12 +95,12 @@ TEST(a_rule_that_may_mean_something_else_gets_a_warning)
     struct fl_rules *rules;
     char text[80], why[256];
 
-    assert_int_equal(fl_rules_parse_and_warn(FL_STR(plain), &warnings, &rules, why), 0);
+    assert_int_equal(parse_rules(FL_STR(plain), &warnings, &rules, why), 0);
     assert_int_equal(warnings.n, 0);
     fl_rules_free(rules);
     for (size_t i = 0; i < sizeof doubtful / sizeof *doubtful; i++) {
         snprintf(text, sizeof text, "serial 1\n%s\n", doubtful[i]);
-        assert_int_equal(fl_rules_parse_and_warn(fl_str_from(text), &warnings, &rules, why), 0);
+        assert_int_equal(parse_rules(fl_str_from(text), &warnings, &rules, why), 0);
         if (warnings.n != 1)
             fail_msg("%zu warnings for %s", warnings.n, doubtful[i]);
         fl_warnings_deinit(&warnings);
@@ -102,10 +115,9 @@ TEST(a_fault_in_the_rules_names_its_line)
     static const struct {
         const char *text, *why;
     } cases[] = {
-        {"a read x/", "line 1 must be the serial number"},
         {"serial 0\na read x/", "line 1 must be the serial number"},
         {"serial 1a\na read x/", "line 1 must be the serial number"},
-        {"serial 1", "no rules, so"},
+        {"serial 1", "has no rule, so"},
         {"serial 1\na read", "line 2 must be WHO RIGHTS NAMES"},
         {"serial 1\n\na read my things/", "line 3 must be WHO RIGHTS NAMES"},
         {"serial 1\na read x/ *", "line 2 must be WHO RIGHTS NAMES"},
@@ -126,7 +138,7 @@ TEST(a_fault_in_the_rules_names_its_line)
         struct fl_rules *rules;
         char why[256] = "";
 
-        assert_int_equal(fl_rules_parse(fl_str_from(cases[i].text), &rules, why), FL_E_INVALID);
+        assert_int_equal(parse_rules(fl_str_from(cases[i].text), NULL, &rules, why), FL_E_INVALID);
         if (strncmp(why, cases[i].why, strlen(cases[i].why)) != 0)
             fail_msg("\"%s\" does not begin with \"%s\"", why, cases[i].why);
     }
@@ -136,16 +148,18 @@ TEST(a_fault_in_the_rules_names_its_line)
 
 TEST(a_credential_is_found_by_its_hash)
 {
-    static const char text[] = "# of whom\npayments " HASH " expires=2027-01-31\n"
+    static const char text[] = "ops all *\n# of whom\npayments " HASH " expires=2027-01-31\n"
                                "billing sha256:"
                                "00000000000000000000000000000000000000000000000000000000000000ff\n";
     const struct fl_credential *found;
+    struct fl_document document;
     struct fl_credentials *credentials;
     uint8_t digest[FL_DIGEST_BYTES];
     char why[256] = "";
 
-    if (fl_credentials_parse(fl_str_from(text), key, &credentials, why) < 0)
+    if (fl_document_parse(fl_str_from(text), NULL, &document, why) < 0)
         fail_msg("%s", why);
+    credentials = fl_credentials_from_access(document.access, key);
     fl_credential_digest(FL_STR("my-secret"), digest);
     found = fl_credentials_find(credentials, digest);
     assert_non_null(found);
@@ -154,6 +168,7 @@ TEST(a_credential_is_found_by_its_hash)
     fl_credential_digest(FL_STR("my-secreT"), digest);
     assert_null(fl_credentials_find(credentials, digest));
     fl_credentials_free(credentials);
+    fl_document_deinit(&document);
 }
 
 TEST(a_fault_in_the_credentials_names_its_line)
@@ -161,8 +176,8 @@ TEST(a_fault_in_the_credentials_names_its_line)
     static const struct {
         const char *text, *why;
     } cases[] = {
-        {"payments", "line 1 must be IDENTITY sha256:HASH"},
-        {"payments my-secret", "line 1 has an invalid hash"},
+        {"payments", "line 1 must be WHO RIGHTS NAMES"},
+        {"payments my-secret", "line 1 has an unknown right"},
         {"payments " HASH "0", "line 1 has an invalid hash"},
         {"payments " HASH " tomorrow", "line 1 has an invalid date"},
         {"payments " HASH " expires=2027-02-31x", "line 1 has an invalid date"},
@@ -173,10 +188,10 @@ TEST(a_fault_in_the_credentials_names_its_line)
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        struct fl_credentials *credentials;
+        struct fl_document document;
         char why[256] = "";
 
-        assert_int_equal(fl_credentials_parse(fl_str_from(cases[i].text), key, &credentials, why),
+        assert_int_equal(fl_document_parse(fl_str_from(cases[i].text), NULL, &document, why),
                          FL_E_INVALID);
         if (strncmp(why, cases[i].why, strlen(cases[i].why)) != 0)
             fail_msg("\"%s\" does not begin with \"%s\"", why, cases[i].why);

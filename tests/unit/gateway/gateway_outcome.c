@@ -537,11 +537,13 @@ TEST(strings_with_zero_bytes_or_bad_utf8_are_refused_with_their_field)
 
 /* --- Rate limits --- */
 
+static uint32_t per_s;
+
 static uint32_t take_one(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_kind kind,
                          struct fl_str who)
 {
     struct fl_charge charge = {0};
-    uint32_t retry_ms = fl_rates_take(rates, now_ms, kind, who, 1, &charge);
+    uint32_t retry_ms = fl_rates_take(rates, now_ms, kind, who, per_s, 1, &charge);
 
     fl_charge_deinit(&charge);
     return retry_ms;
@@ -550,11 +552,11 @@ static uint32_t take_one(struct fl_rates *rates, uint64_t now_ms, enum fl_rate_k
 TEST(a_rate_limit_allows_a_burst_then_says_when_to_retry)
 {
     static const uint64_t key[2] = {1, 2};
-    struct fl_rates_config config = {.per_s = {[FL_RATE_CLIENT] = 10}};
-    struct fl_rates *rates = fl_rates_new(&config, key);
+    struct fl_rates *rates = fl_rates_new(key);
     uint32_t retry_ms = 0;
     uint64_t now_ms = 5000;
 
+    per_s = 10;
     for (unsigned i = 0; i < 10 * FL_RATES_BURST_S; i++)
         assert_int_equal(take_one(rates, now_ms, FL_RATE_CLIENT, FL_STR("a")), 0);
     retry_ms = take_one(rates, now_ms, FL_RATE_CLIENT, FL_STR("a"));
@@ -570,12 +572,12 @@ TEST(a_rate_limit_allows_a_burst_then_says_when_to_retry)
 TEST(a_late_refund_does_not_raise_the_burst)
 {
     static const uint64_t key[2] = {1, 2};
-    struct fl_rates_config config = {.per_s = {[FL_RATE_CLIENT] = 1}};
-    struct fl_rates *rates = fl_rates_new(&config, key);
+    struct fl_rates *rates = fl_rates_new(key);
     struct fl_charge charge = {0};
     unsigned n = 1;
 
-    assert_int_equal(fl_rates_take(rates, 0, FL_RATE_CLIENT, FL_STR("a"), 10, &charge), 0);
+    per_s = 1;
+    assert_int_equal(fl_rates_take(rates, 0, FL_RATE_CLIENT, FL_STR("a"), per_s, 10, &charge), 0);
     assert_int_equal(take_one(rates, 60000, FL_RATE_CLIENT, FL_STR("a")), 0);
     fl_rates_refund(rates, &charge);
     while (take_one(rates, 60000, FL_RATE_CLIENT, FL_STR("a")) == 0)
@@ -587,9 +589,9 @@ TEST(a_late_refund_does_not_raise_the_burst)
 TEST(buckets_of_many_clients_have_limited_memory)
 {
     static const uint64_t key[2] = {1, 2};
-    struct fl_rates_config config = {.per_s = {[FL_RATE_NAME] = 1}};
-    struct fl_rates *rates = fl_rates_new(&config, key);
+    struct fl_rates *rates = fl_rates_new(key);
 
+    per_s = 1;
     for (unsigned i = 0; i < FL_RATES_BURST_S; i++)
         take_one(rates, 1, FL_RATE_NAME, FL_STR("first"));
     assert_int_not_equal(take_one(rates, 1, FL_RATE_NAME, FL_STR("first")), 0);

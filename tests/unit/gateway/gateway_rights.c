@@ -5,7 +5,7 @@
 
 #include <time.h>
 
-#include "access/rules_file.h"
+#include "access/document.h"
 
 /* Of "my-secret". */
 #define HASH "sha256:186ef76e9d6a723ecb570d4d9c287487d001e5d35f7ed4a313350a407950318e"
@@ -24,20 +24,26 @@ static void on_audit(void *ctx, struct fl_str line)
 
 static const struct fl_gateway_config config = {.audit = on_audit};
 
-/* `payments` may use "my-secret" for this many more seconds. */
-static struct fl_credentials *credentials(const char *who, long seconds_left)
+static char secret_line[256];
+
+/* The documents from now on let `who` use "my-secret" for this many more seconds. */
+static void set_secret(const char *who, long seconds_left)
 {
-    static const uint64_t key[2] = {3, 4};
     time_t end = time(NULL) + seconds_left;
-    struct fl_credentials *found;
-    char text[256], date[32], why[256];
+    char date[32];
     struct tm utc;
 
     gmtime_r(&end, &utc);
     strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%SZ", &utc);
-    snprintf(text, sizeof text, "%s " HASH " expires=%s\n", who, date);
-    assert_int_equal(fl_credentials_parse(fl_str_from(text), key, &found, why), FL_OK);
-    return found;
+    snprintf(secret_line, sizeof secret_line, "%s " HASH " expires=%s\n", who, date);
+}
+
+static void push_rules(struct rig *rig, const char *rules)
+{
+    char text[512];
+
+    snprintf(text, sizeof text, "%s%s", secret_line, rules);
+    rig_push_document(rig, text);
 }
 
 static void hear_leader(struct rig *rig)
@@ -47,7 +53,6 @@ static void hear_leader(struct rig *rig)
 
 struct rights {
     struct rig rig;
-    struct fl_credentials *credentials;
 };
 
 static struct rights *begin(void)
@@ -57,25 +62,22 @@ static struct rights *begin(void)
     audited[0] = '\0';
     rig_authorization = "Bearer my-secret";
     rig_init(&rights.rig, &config);
-    rights.credentials = credentials("payments", HOUR_S);
-    fl_gateway_set_credentials(rights.rig.gateway, rights.credentials);
+    set_secret("payments", HOUR_S);
+    push_rules(&rights.rig, "* all *\nanonymous all *");
     return &rights;
 }
 
 static void end(struct rights *rights)
 {
     rig_deinit(&rights->rig);
-    fl_credentials_free(rights->credentials);
     rig_authorization = rig_certificate = NULL;
 }
 FIXTURE(begin, end)
 
-/* Replaces the credentials file. */
-static void replace(struct rights *rights, struct fl_credentials *newer)
+static void replace_secret(struct rights *rights, const char *who, long seconds_left)
 {
-    fl_gateway_set_credentials(rights->rig.gateway, newer);
-    fl_credentials_free(rights->credentials);
-    rights->credentials = newer;
+    set_secret(who, seconds_left);
+    push_rules(&rights->rig, "* all *\nanonymous all *");
 }
 
 /* --- What the client says --- */
@@ -209,7 +211,7 @@ TEST_WITH(an_expired_credential_can_still_keep_and_release_locks, struct rights 
 {
     struct fl_rpc_call *stream;
 
-    replace(r, credentials("payments", -HOUR_S / 2));
+    replace_secret(r, "payments", -HOUR_S / 2);
     assert_ended(acquire(&r->rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_EXPIRED");
     assert_false(release(&r->rig)->is_finished);
     stream = resume(&r->rig);
@@ -228,7 +230,7 @@ TEST_WITH(the_grace_of_an_expired_credential_ends, struct rights *r)
     struct fl_rpc_call *stream;
 
     stream = resume(&r->rig);
-    replace(r, credentials("payments", -HOUR_S - 1)); /* simulates later times */
+    replace_secret(r, "payments", -HOUR_S - 1); /* simulates later times */
     assert_ended(stream, FL_RPC_UNAUTHENTICATED, "CREDENTIAL_EXPIRED");
     assert_ended(release(&r->rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_EXPIRED");
 }
@@ -238,44 +240,13 @@ TEST_WITH(a_removed_credential_is_invalid_at_once, struct rights *r)
     struct fl_rpc_call *stream;
 
     stream = resume(&r->rig);
-    replace(r, credentials("payments", 2 * HOUR_S));
+    replace_secret(r, "payments", 2 * HOUR_S);
     assert_false(stream->is_finished); /* renewed */
-    replace(r, credentials("somebody-else", HOUR_S));
+    replace_secret(r, "somebody-else", HOUR_S);
     assert_ended(stream, FL_RPC_UNAUTHENTICATED, "CREDENTIAL_UNKNOWN");
 }
 
 /* --- Rules --- */
-
-static struct fl_rules *parse_rules(const char *text)
-{
-    struct fl_rules *rules;
-    char why[256];
-
-    assert_int_equal(fl_rules_parse(fl_str_from(text), &rules, why), FL_OK);
-    return rules;
-}
-
-static void push_rules(struct rig *rig, const char *text)
-{
-    struct fl_rules *rules = parse_rules(text);
-    struct fl_push push = {.type = FL_PUSH_RULES,
-                           .rules.serial = fl_rules_serial(rules),
-                           .rules.bytes = fl_rules_bytes(rules)};
-
-    rig_push(rig, 0, &push);
-    fl_rules_free(rules);
-}
-
-TEST_WITH(removing_the_file_of_credentials_ends_their_streams, struct rights *r)
-{
-    struct fl_rpc_call *stream;
-
-    push_rules(&r->rig, "serial 1\npayments all *");
-    stream = resume(&r->rig);
-    assert_false(stream->is_finished);
-    replace(r, NULL);
-    assert_ended(stream, FL_RPC_UNAUTHENTICATED, "CREDENTIAL_UNKNOWN");
-}
 
 TEST_WITH(the_status_needs_any_right, struct rights *r)
 {
@@ -309,42 +280,6 @@ TEST_WITH(the_fast_tiers_servers_need_any_right, struct rights *r)
     assert_false(call_has_message(call));
 }
 
-static bool was_offered(void *ctx)
-{
-    return rig_count(ctx, FL_REQ_SET_RULES) != 0;
-}
-
-/* Until the cluster has these or newer rules. */
-TEST_WITH(the_rules_file_is_sent_to_the_leader, struct rights *r)
-{
-    struct fl_rules *rules = parse_rules("serial 5\nops all *");
-
-    fl_gateway_offer_rules(r->rig.gateway, rules);
-    assert_int_equal(rig_last(&r->rig, FL_REQ_SET_RULES)->request.rules.serial, 5);
-    rig_reply(&r->rig, rig_last(&r->rig, FL_REQ_SET_RULES),
-              (struct fl_reply){.status = FL_REPLY_CHANGING});
-    rig_forget_requests(&r->rig);
-    rig_wait(&r->rig, was_offered, &r->rig);
-    rig_reply(&r->rig, rig_last(&r->rig, FL_REQ_SET_RULES), (struct fl_reply){.answer = FL_ANS_OK});
-    assert_string_equal(audited, "what=SetRules serial=5 outcome=OK\n");
-    fl_rules_free(rules);
-}
-
-/* A new cluster has rules only once its first leader has written them. */
-TEST_WITH(all_clients_are_refused_until_the_rules_are_loaded, struct rights *r)
-{
-    static const struct fl_gateway_config closed = {.waits_for_rules = true};
-    struct rig *rig = &r->rig;
-
-    rig_authorization = NULL;
-    rig_restart(rig, &closed);
-    assert_ended(acquire(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
-    assert_ended(status(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
-    assert_false(release(rig)->is_finished);
-    push_rules(rig, "serial 1\nanonymous all *");
-    assert_false(acquire(rig)->is_finished);
-}
-
 /* --- Rules that no leader has confirmed --- */
 
 static struct fl_rpc_call *describe_stale(struct rig *rig)
@@ -358,40 +293,12 @@ static struct fl_rpc_call *describe_stale(struct rig *rig)
     return call;
 }
 
-TEST_WITH(a_newer_file_counts_over_the_rules_of_a_snapshot, struct rights *r)
-{
-    struct fl_rules *file = parse_rules("serial 2\nadded all *");
-    struct rig *rig = &r->rig;
-
-    rig_authorization = NULL;
-    fl_gateway_offer_rules(rig->gateway, file);
-    push_rules(rig, "serial 1\nremoved all *");
-    rig_certificate = "added";
-    assert_false(status(rig)->is_finished);
-    rig_certificate = "removed";
-    assert_ended(status(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
-    hear_leader(rig);
-    assert_ended(status(rig), FL_RPC_PERMISSION_DENIED, "PERMISSION_DENIED");
-    assert_ended(describe_stale(rig), FL_RPC_PERMISSION_DENIED, "PERMISSION_DENIED");
-    push_rules(rig, "serial 3\nremoved all *");
-    assert_false(status(rig)->is_finished);
-    fl_gateway_offer_rules(rig->gateway, NULL);
-    fl_rules_free(file);
-}
-
 TEST_WITH(the_rules_of_a_snapshot_allow_only_the_status, struct rights *r)
 {
-    push_rules(&r->rig, "serial 1\npayments all *");
+    push_rules(&r->rig, "payments all *");
     assert_false(status(&r->rig)->is_finished);
     assert_ended(describe_stale(&r->rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
     hear_leader(&r->rig);
-    assert_false(describe_stale(&r->rig)->is_finished);
-}
-
-TEST_WITH(a_node_with_credentials_but_no_rules_needs_no_leader_for_strangers, struct rights *r)
-{
-    rig_authorization = NULL;
-    assert_false(status(&r->rig)->is_finished);
     assert_false(describe_stale(&r->rig)->is_finished);
 }
 
@@ -421,20 +328,14 @@ static void deny(struct rig *rig, enum fl_request_type type, enum fl_reply_statu
 
 static void push_open_document(struct rig *rig)
 {
-    struct fl_rules *rules = parse_rules("serial 1\n* all *\nanonymous all *");
-
-    rig_push(rig, 1,
-             &(struct fl_push){.type = FL_PUSH_ACCESS,
-                               .access.serial = 1,
-                               .access.rules = fl_rules_bytes(rules)});
-    fl_rules_free(rules);
+    rig_push_document(rig, "* all *\nanonymous all *");
 }
 
 TEST_WITH(a_node_with_older_rules_does_not_deny_a_stale_read_for_good, struct rights *r)
 {
     struct fl_rpc_call *call;
 
-    push_rules(&r->rig, "serial 2\npayments all *");
+    push_rules(&r->rig, "payments all *");
     hear_leader(&r->rig);
     call = describe_stale(&r->rig);
     deny(&r->rig, FL_REQ_DESCRIBE, FL_REPLY_DENIED);
@@ -452,7 +353,7 @@ TEST_WITH(a_call_whose_secret_was_ignored_is_not_denied_for_good, struct rights 
     rig_restart(rig, &config);
     hear_leader(rig);
     call = acquire(rig);
-    push_rules(rig, "serial 1\npayments all *");
+    rig_push_document(rig, "payments all *");
     deny(rig, FL_REQ_ACQUIRE, FL_REPLY_UNAUTHENTICATED);
     assert_ended(call, FL_RPC_UNAVAILABLE, "NODE_STARTING");
     assert_ended(acquire(rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_UNKNOWN");
@@ -462,7 +363,7 @@ TEST_WITH(a_call_whose_secret_was_ignored_is_not_denied_for_good, struct rights 
 TEST_WITH(the_rules_of_a_snapshot_make_no_secret_unknown, struct rights *r)
 {
     rig_authorization = "Bearer a-new-secret";
-    push_rules(&r->rig, "serial 1\npayments all *");
+    push_rules(&r->rig, "payments all *");
     assert_ended(acquire(&r->rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
     hear_leader(&r->rig);
     assert_ended(acquire(&r->rig), FL_RPC_UNAUTHENTICATED, "CREDENTIAL_UNKNOWN");
@@ -545,6 +446,74 @@ TEST_WITH(among_strangers_an_open_document_only_lets_holders_keep_their_locks, s
     assert_false(acquire(rig)->is_finished);
 }
 
+/* --- Before the first document (G14) --- */
+
+static bool has_health(void *is_serving)
+{
+    return rig_is_serving == *(bool *)is_serving;
+}
+
+static void assert_closed(struct rig *rig)
+{
+    assert_ended(acquire(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    assert_ended(status(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    assert_ended(describe_stale(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    assert_ended(release_by_token(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
+    assert_non_null(fl_gateway_why_closed(rig->gateway));
+    rig_wait(rig, has_health, &(bool){false});
+}
+
+static void assert_open(struct rig *rig)
+{
+    assert_false(acquire(rig)->is_finished);
+    assert_null(fl_gateway_why_closed(rig->gateway));
+    rig_wait(rig, has_health, &(bool){true});
+}
+
+TEST_WITH(a_gateway_that_requires_a_document_only_lets_holders_keep_their_locks, struct rights *r)
+{
+    struct rig *rig = &r->rig;
+
+    rig_authorization = NULL;
+    rig_restart(rig, &config);
+    hear_leader(rig);
+    fl_gateway_require_document(rig->gateway, true);
+    assert_closed(rig);
+    assert_false(release(rig)->is_finished);
+    fl_gateway_require_document(rig->gateway, false);
+    assert_open(rig);
+    fl_gateway_require_document(rig->gateway, true);
+    push_open_document(rig);
+    assert_open(rig);
+}
+
+TEST_WITH(rules_from_a_file_admit_nobody, struct rights *r)
+{
+    struct rig *rig = &r->rig;
+
+    rig_restart(rig, &config);
+    rig_push(rig, 1,
+             &(struct fl_push){.type = FL_PUSH_RULES,
+                               .rules.serial = 1,
+                               .rules.bytes = FL_STR("\37\0\0\0")}); /* anonymous all * */
+    hear_leader(rig);
+    assert_closed(rig);
+    assert_ended(resume(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING"); /* the secret may be valid */
+    rig_authorization = NULL;
+    assert_closed(rig);
+    push_open_document(rig);
+    assert_open(rig);
+}
+
+/* Its node may not have applied the entry with the rules yet. */
+TEST_WITH(a_gateway_is_not_ready_before_a_leader_has_reported_its_state, struct rights *r)
+{
+    rig_restart(&r->rig, &config);
+    assert_non_null(fl_gateway_why_closed(r->rig.gateway));
+    hear_leader(&r->rig);
+    assert_null(fl_gateway_why_closed(r->rig.gateway));
+}
+
 /* --- The fast tier on Redis, which is not asked in these stories --- */
 
 static struct fl_rpc_call *acquire_fast(struct rig *rig, const char *name)
@@ -577,7 +546,7 @@ TEST_WITH(the_gateway_authorizes_fast_locks, struct rights *r)
     rig_push(
         rig, 0,
         &(struct fl_push){.type = FL_PUSH_PLACEMENT, .placement.cluster_id = 0xe1}); /* no table */
-    push_rules(rig, "serial 1\npayments acquire payout/");
+    push_rules(rig, "payments acquire payout/");
     hear_leader(rig);
     call = acquire_fast(rig, "invoice/1");
     rig_wait(rig, is_finished, call);
@@ -610,7 +579,7 @@ TEST_WITH(fast_locks_are_in_the_redis_of_the_names_home, struct rights *r)
     rig_certificate = "payments";
     rig_restart(rig, &with_redis);
     rig_push(rig, 0, &push);
-    push_rules(rig, "serial 1\npayments acquire payout/");
+    push_rules(rig, "payments acquire payout/");
     call = acquire_fast(rig, "payout/us/1");
     rig_wait(rig, is_finished, call);
     assert_ended(call, FL_RPC_FAILED_PRECONDITION, "WRONG_HOME");
@@ -646,16 +615,6 @@ TEST_WITH(admin_operations_are_logged_with_their_outcome, struct rights *r)
                                  "reason=\"it says \\\"stuck\\\"\" outcome=OK\n");
 }
 
-TEST_WITH(rules_that_are_replaced_before_their_answer_are_logged, struct rights *r)
-{
-    struct fl_rules *rules = parse_rules("serial 5\nops all *");
-
-    fl_gateway_offer_rules(r->rig.gateway, rules);
-    fl_gateway_offer_rules(r->rig.gateway, NULL);
-    assert_string_equal(audited, "what=SetRules serial=5 outcome=UNKNOWN\n");
-    fl_rules_free(rules);
-}
-
 TEST_WITH(a_refused_stream_is_one_line, struct rights *r)
 {
     hear_leader(&r->rig);
@@ -681,4 +640,6 @@ TEST_WITH(refusals_are_logged_at_a_limited_rate, struct rights *r)
 }
 
 SEEDED_BUGS(FL_BUG_GATEWAY_CREDENTIALS_LAST, FL_BUG_GATEWAY_FAST_FOR_ALL,
-            FL_BUG_GATEWAY_OPEN_BEFORE_RULES, FL_BUG_DOCUMENT_STAYS_CURRENT)
+            FL_BUG_GATEWAY_OPEN_BEFORE_RULES, FL_BUG_GATEWAY_USES_FILE_RULES,
+            FL_BUG_GATEWAY_READY_WHILE_CLOSED, FL_BUG_GATEWAY_TOKEN_PASSES_CLOSED,
+            FL_BUG_GATEWAY_WAITS_FOR_GOOD, FL_BUG_DOCUMENT_STAYS_CURRENT)

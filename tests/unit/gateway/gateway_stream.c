@@ -1,6 +1,5 @@
 /* The session stream and the watch, between one client and the nodes. */
 #include "../seeded.h"
-#include "access/rules_file.h"
 #include "gateway/throttle.h"
 #include "gateway_rig.h"
 
@@ -250,11 +249,10 @@ TEST_WITH(a_failed_request_is_reported_and_the_stream_continues, struct rig *rig
 
 TEST_WITH(a_rate_limit_refuses_acquires_and_lets_heartbeats_and_releases_pass, struct rig *rig)
 {
-    static const struct fl_gateway_config limited = {.rates = {.per_s = {[FL_RATE_CLIENT] = 1}}};
     const response_t *response;
     struct fl_rpc_call *call;
 
-    rig_restart(rig, &limited);
+    rig_limit_clients(rig, "acquires=1");
     call = opened(rig, NULL);
     for (uint64_t i = 1; i <= FL_RATES_BURST_S; i++)
         say_acquire(call, i, "invoice/1");
@@ -274,8 +272,8 @@ TEST_WITH(an_acquire_of_a_moving_name_costs_no_rate, struct rig *rig)
 {
     struct fl_rpc_call *call;
 
-    rig_restart(rig, &(struct fl_gateway_config){
-                         .rates.per_s = {[FL_RATE_CLIENT] = 1, [FL_RATE_NAME] = 1}});
+    rig_limit_clients(rig, "acquires=1");
+    fl_gateway_set_name_rate(rig->gateway, 1);
     call = opened(rig, NULL);
     for (unsigned i = 0; i < 10; i++) {
         say_acquire(call, 1, "invoice/1");
@@ -893,15 +891,8 @@ TEST_WITH(a_watch_repeats_nothing_through_two_leaders_in_a_row, struct rig *rig)
 TEST_WITH(a_watch_misses_nothing_if_rules_and_leader_change_together, struct rig *rig)
 {
     struct fl_rpc_call *call = watch_within_entry(rig);
-    struct fl_push push = {.type = FL_PUSH_RULES, .rules.serial = 1};
-    struct fl_rules *rules;
-    char why[256];
 
-    assert_int_equal(fl_rules_parse(FL_STR("serial 1\nanonymous watch invoice/1"), &rules, why),
-                     FL_OK);
-    push.rules.bytes = fl_rules_bytes(rules);
-    rig_push(rig, 1, &push);
-    fl_rules_free(rules);
+    rig_push_document(rig, "anonymous watch invoice/1");
     rig_push_leader(rig, 1, 3, 6);
     repeat_entry(rig, 43, 43);
     assert_int_equal(see(call, KIND(GRANTED))->token, 43);

@@ -47,7 +47,7 @@ TEST_WITH(simultaneous_requests_cannot_exceed_a_quota, struct rig *rig)
 {
     uint64_t tags[50];
 
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 10});
+    rig_set_limits(rig, 0, 10, 0);
     for (unsigned i = 0; i < 50; i++) {
         char name[16];
 
@@ -63,7 +63,7 @@ TEST_WITH(a_release_frees_quota, struct rig *rig)
 {
     uint64_t first, second, again;
 
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 1});
+    rig_set_limits(rig, 0, 1, 0);
     first = rig_acquire(rig, 1, 1, "a", 0);
     rig_settle(rig);
     second = rig_acquire(rig, 2, 1, "b", 0);
@@ -82,7 +82,7 @@ TEST_WITH(a_repeated_request_is_not_refused, struct rig *rig)
 
     rig_acquire(rig, 1, 1, "a", 0);
     rig_settle(rig);
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 1, .client_sessions = 1});
+    rig_set_limits(rig, 1, 1, 0);
     tag = rig_acquire(rig, 1, 1, "a", 0);
     rig_settle(rig);
     assert_true(rig_has_reply(rig, tag, FL_ANS_GRANTED));
@@ -116,7 +116,7 @@ static void assert_granted_when_repeated(struct rig *rig)
 
 TEST_WITH(the_request_that_fills_a_quota_can_be_repeated, struct rig *rig)
 {
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 1});
+    rig_set_limits(rig, 0, 1, 0);
     acquire_on(rig, 1, 1, 7, "invoice/1");
     rig_flush(rig);
     assert_granted_when_repeated(rig);
@@ -160,7 +160,7 @@ TEST_WITH(sessions_are_counted_by_client, struct rig *rig)
 {
     uint64_t tag;
 
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_sessions = 2});
+    rig_set_limits(rig, 2, 0, 0);
     assert_true(rig_has_status(rig, rig_open(rig, 3, TTL), FL_REPLY_OVER_QUOTA));
     tag = rig_ask(rig, 1,
                   (struct fl_request){.type = FL_REQ_OPEN_SESSION,
@@ -178,7 +178,7 @@ TEST_WITH(a_client_name_does_not_use_the_quota_of_an_identity, struct rig *rig)
         .type = FL_REQ_OPEN_SESSION, .open.client = FL_STR("payments"), .open.ttl_ms = TTL};
     uint64_t tag;
 
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_sessions = 2, .client_holds = 1});
+    rig_set_limits(rig, 2, 1, 0);
     for (unsigned i = 3; i < 5; i++) {
         open.session = rig_session(i);
         rig_ask(rig, 1, open);
@@ -211,7 +211,8 @@ TEST_WITH(a_queue_has_a_quota_and_a_free_name_has_no_queue, struct rig *rig)
 
     rig_acquire(rig, 1, 1, "a", 0);
     rig_settle(rig);
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.name_waits = 2, .client_waits = 2});
+    rig_set_limits(rig, 0, 0, 2);
+    fl_node_set_quotas(rig->node, &(struct fl_quotas){.name_waits = 2});
     for (unsigned i = 0; i < 3; i++)
         tags[i] = rig_acquire(rig, 2, i + 1, "a", 5000);
     rig_settle(rig);
@@ -275,7 +276,7 @@ static bool is_refused(struct rig *rig, const char *names, struct fl_terms terms
 
 TEST_WITH(each_name_of_a_set_counts_also_while_it_waits, struct rig *rig)
 {
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 4});
+    rig_set_limits(rig, 0, 4, 0);
     rig_hold(rig, 1, "a");
     assert_true(is_refused(rig, "bcde", (struct fl_terms){0}));
     assert_false(is_refused(rig, "abc", (struct fl_terms){0}));
@@ -284,14 +285,14 @@ TEST_WITH(each_name_of_a_set_counts_also_while_it_waits, struct rig *rig)
 
 TEST_WITH(a_lease_counts, struct rig *rig)
 {
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 1});
+    rig_set_limits(rig, 0, 1, 0);
     assert_false(is_refused(rig, "a", (struct fl_terms){.lease_ms = 9000}));
     assert_true(is_refused(rig, "b", (struct fl_terms){.lease_ms = 9000}));
 }
 
 TEST_WITH(a_minimum_hold_counts_until_it_ends, struct rig *rig)
 {
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_holds = 1});
+    rig_set_limits(rig, 0, 1, 0);
     assert_false(is_refused(rig, "a", (struct fl_terms){.min_hold_ms = 500}));
     release(rig, 2, "a", 1);
     rig_settle(rig);
@@ -307,10 +308,8 @@ TEST_WITH(releases_are_never_refused, struct rig *rig)
     held = rig_acquire(rig, 1, 1, "a", 0);
     rig_acquire(rig, 2, 1, "a", 5000);
     rig_settle(rig);
-    fl_node_set_quotas(rig->node, &(struct fl_quotas){.client_sessions = 1,
-                                                      .client_holds = 1,
-                                                      .client_waits = 1,
-                                                      .name_waits = 1});
+    rig_set_limits(rig, 1, 1, 1);
+    fl_node_set_quotas(rig->node, &(struct fl_quotas){.name_waits = 1});
     tags[0] = rig_beat(rig, 1);
     tags[1] =
         rig_ask(rig, 1,

@@ -1,0 +1,85 @@
+"""A cluster without an access document: how it waits for one, and how it gets it. tests/releases has those with stored rules."""
+import signal
+import unittest
+
+from cluster.teams.team_bed import Secured
+from rig import Bed, replace_file, wait_for
+from rig.access import secret_line
+from rig.calls import error_of
+
+CLOSED = "NODE_STARTING"
+
+
+class OpenCluster(Secured):
+    """With TLS, and in use."""
+
+    def setUp(self):
+        self.prepare()
+        self.bed.options += ["--config", self.dir / "conf"]
+        replace_file(self.dir / "conf", "")
+        self.secrets = {"ops": "ops", None: None}
+        for node in self.bed.nodes:
+            self.bed.start(node)
+        self.through_peers("init")
+        self.await_readiness(200)
+        self.stranger = self.stub(None)
+        self.session = self.stranger.create_session(ttl_ms=600000)
+        self.hold = {"name": "job", "token": self.stranger.Acquire(session_id=self.session, name="job").token}
+
+    def await_readiness(self, status, node=1):
+        wait_for(lambda: self.http(node, "/readyz").status == status, f"/readyz to answer {status}")
+
+    def reload(self, text):
+        replace_file(self.dir / "conf", text)
+        self.bed.nodes[1].process.send_signal(signal.SIGHUP)
+
+    def test_a_node_that_waits_admits_nobody_until_a_reload_ends_the_wait(self):
+        watch = self.stranger.watch(name="idle")
+        next(watch)
+        self.reload("rules = cluster")
+        self.await_readiness(503)
+        self.assertIn("remove that setting and reload", self.http(1, "/readyz").body)
+        self.assertIn("remove that setting and reload", self.tool("ls", "--timeout=3s", nodes=[1], code=69).stderr)
+        for call in (self.stranger.Status, self.stranger.create_session, self.stranger.BeginBackup, lambda: next(watch),
+                     lambda: self.stranger.Release(**self.hold), lambda: self.stranger.Acquire(name="new", lease_ms=9000),
+                     lambda: self.stranger.SetAccess(document="anonymous all *")):
+            self.assertEqual(error_of(call)[1], CLOSED)
+        self.assertIsNotNone(error_of(lambda: self.stranger.Release(session_id="s_" + "1" * 32, **self.hold))[1])
+        self.stranger.KeepAlive(session_id=self.session)
+        self.tool("run", "other", "--", "true")  # through another node
+        self.reload("")
+        self.await_readiness(200)
+        self.assertEqual(self.stranger.Describe(name="job").holders[0].token, self.hold["token"])
+
+    def test_a_rolling_restart_stops_at_a_node_that_waits(self):
+        self.bed.terminate(1)
+        self.bed.start(1, "--rules=cluster")
+        wait_for(lambda: "no access document" in self.http(1, "/readyz").body, "the cause")
+        self.assertEqual(self.http(1, "/readyz").status, 503)
+        self.assertIn("has clients", self.through_peers("init", "--admin", "ops", code=64).stderr)
+        self.through_peers("access", "import")
+        self.await_readiness(200)
+
+    def test_apply_creates_the_document_whatever_its_serial(self):
+        text = f"serial 14\nops all *\n{secret_line('ops')}\n"
+        self.assertIn("--config", self.apply(text, code=64).stderr)  # an anonymous author would lock itself out
+        self.assertIn("nothing was changed", self.through_peers("access", "apply", "-", "--dry-run", input=text).stdout)
+        self.assertEqual({node["format_level"] for node in self.json("status")["nodes"]}, {6})
+        self.assertIn("serial 14 is in force", self.through_peers("access", "apply", "-", input=text).stdout)
+        self.await_everywhere("ops")
+        self.assertEqual(self.document(), text)
+        self.assertEqual(self.json("describe", "job")["holders"][0]["token"], self.hold["token"])
+
+
+class Limits(unittest.TestCase):
+    def test_the_error_names_the_command_that_allows_a_limit(self):
+        bed = self.enterContext(Bed(nodes=1))
+        for command in "team limit * holds=1", "team ls", "access show":
+            self.assertIn('run "fencelock access import"', bed.tool(*command.split(), code=70).stderr)
+        bed.tool("access", "import")
+        bed.tool("team", "limit", "*", "holds=1")
+        bed.tool("run", "job", "--", "true")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
