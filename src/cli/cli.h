@@ -137,9 +137,9 @@ int cli_request_error(const struct cli_common *common, const struct fl_error_inf
 /* For a command that knows better what to do. "": the message says it. */
 int cli_request_error_with_advice(const struct cli_common *common,
                                   const struct fl_error_info *error, const char *advice);
-/* With --json, the error's document also has the verdict, which is borrowed. */
-int cli_request_error_with_verdict(const struct cli_common *common,
-                                   const struct fl_error_info *error, json_t *verdict);
+/* With --json, the error's document also has the fields of this object, which it takes. */
+int cli_request_error_with_fields(const struct cli_common *common,
+                                  const struct fl_error_info *error, json_t *fields);
 bool cli_is_unreachable(const struct fl_error_info *error);
 /* "USER@HOST", for the audit log. */
 const char *cli_operator_name(char *out, size_t size);

@@ -500,7 +500,7 @@ bool cli_is_unreachable(const struct fl_error_info *error)
 }
 
 static int print_error(const struct cli_common *common, const struct fl_error_info *error,
-                       json_t *verdict, const char *advice)
+                       json_t *fields, const char *advice)
 {
     struct fl_error_info shown = *error;
 
@@ -519,8 +519,8 @@ static int print_error(const struct cli_common *common, const struct fl_error_in
                                           "token", (json_int_t)error->holder.token, "fast_token",
                                           (json_int_t)error->holder.fast_token.value, "held_for_ms",
                                           (json_int_t)error->holder.held_for_ms));
-        if (verdict != NULL)
-            json_object_set(document, "verdict", verdict);
+        if (fields != NULL)
+            json_object_update(document, fields);
         cli_print_json(document);
     }
     cli_name_options(&shown);
@@ -541,10 +541,13 @@ int cli_request_error_with_advice(const struct cli_common *common,
     return print_error(common, error, NULL, advice);
 }
 
-int cli_request_error_with_verdict(const struct cli_common *common,
-                                   const struct fl_error_info *error, json_t *verdict)
+int cli_request_error_with_fields(const struct cli_common *common,
+                                  const struct fl_error_info *error, json_t *fields)
 {
-    return print_error(common, error, verdict, advice_for(error));
+    int code = print_error(common, error, fields, advice_for(error));
+
+    json_decref(fields);
+    return code;
 }
 
 bool cli_read_whole(int fd, void *out, size_t size)

@@ -50,7 +50,7 @@ void fl_missing_rule(struct fl_str identity, enum fl_right right, struct fl_str 
 {
     char who[FL_IDENTITY_MAX + 8], what[160], family[120];
     const char *verb = fl_right_text(right);
-    bool is_for_session = right == FL_RIGHT_ACQUIRE && name.len == 0;
+    bool is_for_any_name = right != FL_RIGHT_ADMIN && name.len == 0;
 
     if (name.len == 0)
         name = FL_STR("*");
@@ -67,11 +67,11 @@ void fl_missing_rule(struct fl_str identity, enum fl_right right, struct fl_str 
                  verb, what);
     else if (right == FL_RIGHTS_ALL)
         snprintf(ret_text, FL_MISSING_RULE_BYTES, "no access rule gives \"%s\" any right", who);
-    else if (is_for_session) /* a rule for "*" would give far more than it needs */
+    else if (is_for_any_name) /* a rule for "*" would give far more than it needs */
         snprintf(ret_text, FL_MISSING_RULE_BYTES,
-                 "no access rule gives \"%s\" the right \"acquire\" on any name; add a rule like: "
-                 "%s acquire PREFIX/",
-                 who, who);
+                 "no access rule gives \"%s\" the right \"%s\" on any name; add a rule like: "
+                 "%s %s PREFIX/",
+                 who, verb, who, verb);
     else
         snprintf(
             ret_text, FL_MISSING_RULE_BYTES,
@@ -350,6 +350,23 @@ bool fl_rules_allow_all(const struct fl_rules *rules, struct fl_str identity)
         if (!fl_rules_allow(rules, identity, (enum fl_right)right, FL_STR("")))
             return false;
     return true;
+}
+
+bool fl_rules_allow_everybody_all(const struct fl_rules *rules)
+{
+    /* No identity has a zero byte, so only the pattern "*" matches this one. */
+    return fl_rules_allow_all(rules, (struct fl_str){"", 1});
+}
+
+bool fl_rules_name(const struct fl_rules *rules, struct fl_str identity)
+{
+    const struct fl_access_rule *rule;
+    size_t at = first_place(rules, identity);
+
+    while ((rule = next_rule(rules, identity, FL_RIGHTS_ALL, &at)) != NULL)
+        if (rule->who.len != 0)
+            return true;
+    return false;
 }
 
 bool fl_rules_know(const struct fl_rules *rules, struct fl_str identity, enum fl_right right)

@@ -1,5 +1,6 @@
 #include "gateway/access.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -99,6 +100,35 @@ static const char *size_fault(const struct fl_document *document)
     return is_too_large ? "is larger than the limit of 4 MiB, with one line for each rule" : NULL;
 }
 
+static bool is_known_team(const struct fl_gateway *gateway, const struct fl_document *document,
+                          struct fl_str who)
+{
+    const struct fl_access *present = gateway->document.access;
+
+    return fl_rules_name(document->rules, who) ||
+           fl_access_team(document->access, who)->n_secrets != 0 ||
+           (present != NULL && fl_access_team(present, who) != NULL);
+}
+
+/* A limit for a misspelt name would limit nobody. A name that the present document has stays valid,
+ * so that an old mistake does not block other changes. */
+static const char *limit_fault(const struct fl_gateway *gateway, const struct fl_document *document,
+                               char why[FL_TEXT_WHY_BYTES])
+{
+    for (size_t i = 0; i < fl_access_count(document->access); i++) {
+        struct fl_str who = fl_access_at(document->access, i)->who;
+
+        if (who.len == 0 || is_known_team(gateway, document, who))
+            continue;
+        snprintf(why, FL_TEXT_WHY_BYTES,
+                 "has a limit for the unknown team \"%.*s\": correct the name, or give that team a "
+                 "rule or a secret",
+                 FL_STR_ARGS(who));
+        return why;
+    }
+    return NULL;
+}
+
 /* Returns NULL, or what is wrong with the document. */
 static const char *choose_serials(const struct fl_gateway *gateway, struct fl_document *document,
                                   uint64_t replaces, struct fl_request *request)
@@ -170,6 +200,8 @@ struct fl_access_edit *fl_access_edit_new(const struct fl_gateway *gateway,
     /* The author of an outdated document must hear that first, and the leader tells it. */
     if (fault == NULL && request->access.replaces >= fl_rules_serial(gateway->rules))
         fault = lock_out_fault(&edit->document, caller);
+    if (fault == NULL && request->access.replaces >= fl_rules_serial(gateway->rules))
+        fault = limit_fault(gateway, &edit->document, why);
     if (fault != NULL) {
         fl_outcome_set_fault(outcome, "document", fault);
         fl_access_edit_free(edit);

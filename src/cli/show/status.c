@@ -152,7 +152,7 @@ static int report_failure(struct cli_common *common, const struct fl_error_info 
 
     if (verdict != NULL && strcmp(error->reason, "NODE_STARTING") == 0)
         json_object_set_new(verdict, "summary", json_string("a node answers, but is not ready"));
-    code = cli_request_error_with_verdict(common, error, verdict);
+    code = cli_request_error_with_fields(common, error, json_pack("{s:O*}", "verdict", verdict));
     if (is_check && verdict != NULL) {
         if (!common->json)
             cli_print_verdict(verdict);

@@ -29,6 +29,12 @@ bool cli_is_outdated(const struct fl_error_info *error)
     return strcmp(error->reason, "OLD_ACCESS") == 0;
 }
 
+bool cli_is_refused(const struct fl_error_info *error)
+{
+    /* A repetition is also outdated if the first request has succeeded. */
+    return !cli_is_outdated(error) && (error->code == FL_E_INVALID || error->code == FL_E_DENIED);
+}
+
 bool cli_has_secret(const char *document, const struct cli_secret *secret)
 {
     struct fl_buf line = FL_BUF_INIT;
@@ -118,6 +124,26 @@ int cli_report_change(const struct cli_common *common, const struct cli_peer_por
     return 0;
 }
 
+int cli_error_keeping_secret(const struct cli_common *common, const struct fl_error_info *error,
+                             const struct cli_secret *secret)
+{
+    const char *text;
+    int code;
+
+    if (secret == NULL)
+        return cli_request_error(common, error);
+    text = secret->is_stored ? NULL : secret->text;
+    code = cli_request_error_with_fields(
+        common, error, json_pack("{s:s*, s:s}", "credential", text, "secret_id", secret->id));
+    cli_error("the change may have taken effect, so keep its secret. It is valid if \"fencelock "
+              "team ls\" shows the ID %s. Otherwise repeat this command",
+              secret->id);
+    if (text != NULL && !common->json)
+        puts(text);
+    (void)cli_secret_sync();
+    return code;
+}
+
 /* ---- Edits ---- */
 
 /* Replaces `text` with the canonical text and a zero byte. An edit that changes nothing keeps the
@@ -158,18 +184,27 @@ static int write_edit(const struct fl_access_info *before, bool is_repeated, cli
 
 #define AGAIN (-1)
 
-static int try_edit(const struct cli_common *common, const struct cli_peer_port *port,
-                    struct cli_change change, bool is_repeated, cli_edit *edit, void *ctx)
+static int fail(const struct cli_common *common, const struct fl_error_info *error,
+                struct cli_secret *secret, bool may_be_in_force)
 {
+    if (secret != NULL)
+        secret->may_be_valid = may_be_in_force;
+    return cli_error_keeping_secret(common, error, may_be_in_force ? secret : NULL);
+}
+
+static int try_edit(const struct cli_common *common, const struct cli_peer_port *port,
+                    const struct fl_access_info *before, struct cli_secret *secret,
+                    bool is_repeated, cli_edit *edit, void *ctx)
+{
+    struct cli_change change = {
+        .before = before, .after = before->document, .serial = before->serial, .secret = secret};
     struct fl_buf text = FL_BUF_INIT;
     struct fl_access_info *result;
     struct fl_error_info error;
     int code;
 
-    change.after = change.before->document;
-    change.serial = change.before->serial;
     /* The answer to the last attempt was lost, and another change has followed it. */
-    if (change.secret != NULL && cli_has_secret(change.after, change.secret))
+    if (secret != NULL && cli_has_secret(change.after, secret))
         return cli_report_change(common, port, &change);
     code = write_edit(change.before, is_repeated, edit, ctx, &text);
     change.after = (const char *)text.data;
@@ -177,7 +212,8 @@ static int try_edit(const struct cli_common *common, const struct cli_peer_port 
         change.serial++;
         if (fl_set_access(common->client, &(struct fl_access_request){.document = change.after},
                           &result, &error) < 0)
-            code = cli_is_outdated(&error) ? AGAIN : cli_request_error(common, &error);
+            code = cli_is_outdated(&error) ? AGAIN
+                                           : fail(common, &error, secret, !cli_is_refused(&error));
         fl_access_info_free(result);
     }
     if (code == 0)
@@ -187,17 +223,17 @@ static int try_edit(const struct cli_common *common, const struct cli_peer_port 
 }
 
 int cli_edit_access(const struct cli_common *common, const struct cli_peer_port *port,
-                    const struct cli_secret *secret, cli_edit *edit, void *ctx)
+                    struct cli_secret *secret, cli_edit *edit, void *ctx)
 {
     for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
         struct fl_access_info *before;
-        int code = cli_read_access(common, &before);
+        struct fl_error_info error;
+        int code;
 
-        if (code == 0 && before->serial == 0)
-            code = cli_error_without_document();
-        if (code == 0)
-            code = try_edit(common, port, (struct cli_change){.before = before, .secret = secret},
-                            i != 0, edit, ctx);
+        if (fl_get_access(common->client, &before, &error) < 0)
+            return fail(common, &error, secret, i != 0);
+        code = before->serial == 0 ? cli_error_without_document()
+                                   : try_edit(common, port, before, secret, i != 0, edit, ctx);
         fl_access_info_free(before);
         if (code != AGAIN)
             return code;

@@ -29,13 +29,20 @@ struct cli_change {
 int cli_report_change(const struct cli_common *common, const struct cli_peer_port *port,
                       const struct cli_change *change);
 
+/* Whether the cluster has refused a change. After any other error, the change may be in force. */
+bool cli_is_refused(const struct fl_error_info *error);
+/* Reports such an error. Also prints the secret of that change, unless it is NULL or stored. */
+int cli_error_keeping_secret(const struct cli_common *common, const struct fl_error_info *error,
+                             const struct cli_secret *secret);
+
 /* Writes the lines of the new document, without a serial. Is called again if another change came
  * first, or if the answer to an attempt was lost. */
 typedef int cli_edit(void *ctx, const struct fl_document *present, bool is_repeated,
                      struct fl_buf *text);
-/* Changes the document by `edit`, and reports it. `secret` may be NULL. */
+/* Changes the document by `edit`, and reports it. `secret` may be NULL. It is also printed after a
+ * failure, if it may be valid. */
 int cli_edit_access(const struct cli_common *common, const struct cli_peer_port *port,
-                    const struct cli_secret *secret, cli_edit *edit, void *ctx);
+                    struct cli_secret *secret, cli_edit *edit, void *ctx);
 bool cli_has_secret(const char *document, const struct cli_secret *secret);
 
 #endif

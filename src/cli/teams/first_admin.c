@@ -106,9 +106,10 @@ static int report(const struct first_admin *o, const struct cli_secret *secret,
     int code = 0;
 
     if (fl_get_access(o->common->client, &info, &error) < 0)
-        return cli_request_error(o->common, refusal != NULL ? refusal : &error);
+        return cli_error_keeping_secret(o->common, refusal != NULL ? refusal : &error, secret);
     if (info->serial == 0 && refusal != NULL)
-        code = cli_request_error(o->common, refusal);
+        code =
+            cli_error_keeping_secret(o->common, refusal, cli_is_refused(refusal) ? NULL : secret);
     else if (refusal == NULL || (secret != NULL && cli_has_secret(info->document, secret)))
         code = cli_report_change(o->common, &o->port,
                                  &(struct cli_change){.after = info->document,

@@ -20,7 +20,7 @@ bool cli_check_identity(struct cli_common *common, const char *identity)
 void cli_secret_init(struct cli_secret *secret, const char *identity, uint64_t days)
 {
     fl_credential_digest(fl_str_from(fl_secret_new(secret->text)), secret->digest);
-    secret->is_stored = false;
+    secret->is_stored = secret->may_be_valid = false;
     secret->item = (struct fl_access_item){
         .who = fl_str_from(identity),
         .digest = {(const char *)secret->digest, sizeof secret->digest},

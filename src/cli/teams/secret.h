@@ -9,6 +9,7 @@ struct cli_secret {
     char text[FL_SECRET_SIZE], id[FL_SECRET_ID_SIZE];
     uint8_t digest[FL_DIGEST_BYTES];
     bool is_stored;             /* in a file, so it is not printed */
+    bool may_be_valid;          /* after a failure: the change may be in force */
     struct fl_access_item item; /* borrows from this structure, and from the identity */
 };
 

@@ -207,7 +207,7 @@ static void report_remains(const struct team_command *o)
         cli_error("the team still has %zu lease%s. A lease stays until it ends: see \"fencelock "
                   "sessions\", and free it with \"fencelock force-release\"",
                   n_leases, n_leases == 1 ? "" : "s");
-    if (o->edit.keeps_rights)
+    if (o->edit.has_more_rights)
         cli_error("a pattern in the rules still matches \"%s\", so a certificate with that name "
                   "keeps those rights: see \"fencelock access show\"",
                   o->name);
@@ -220,7 +220,7 @@ static void report_remains(const struct team_command *o)
 static int run_verb(struct team_command *o)
 {
     bool has_secret = o->verb == ROTATE || (o->verb == ADD && !o->has_no_secret);
-    struct cli_secret secret;
+    struct cli_secret secret = {0};
     int code = has_secret && o->folder.path == NULL ? cli_make_output_private() : 0;
 
     if (code == 0)
@@ -237,16 +237,23 @@ static int run_verb(struct team_command *o)
             return CLI_EXIT_FAILED;
         o->edit.secret = &secret;
     }
-    code = cli_edit_access(o->common, &o->port, o->edit.secret,
+    code = cli_edit_access(o->common, &o->port, has_secret ? &secret : NULL,
                            o->verb == ADD      ? cli_add_team
                            : o->verb == REMOVE ? cli_remove_team
                                                : cli_change_team,
                            &o->edit);
     o->edit.secret = NULL;
-    if (code != 0 && o->folder.path != NULL)
+    if (code != 0 && o->folder.path != NULL && secret.may_be_valid)
+        cli_error("the secret is kept in %s", o->folder.path);
+    else if (code != 0 && o->folder.path != NULL)
         cli_team_folder_remove(&o->folder);
     if (code == 0 && o->folder.path != NULL && !o->common->json)
         printf("wrote the secret and the application's settings to %s\n", o->folder.path);
+    if (code == 0 && o->verb == ADD && o->edit.has_more_rights)
+        cli_error(
+            "the team's rights are not yet in force, because a rule such as \"* all *\" gives it "
+            "all rights. When all clients have their secrets, remove that rule, and any "
+            "\"anonymous all *\", with \"fencelock access apply\"");
     if (code == 0 && o->verb == REMOVE && o->edit.secret_id == NULL)
         report_remains(o);
     return code;

@@ -49,14 +49,9 @@ static void put_edited(struct fl_buf *text, const struct cli_team_edit *edit,
  * nothing. */
 static int check_known(const struct cli_team_edit *edit, const struct fl_document *present)
 {
-    if (edit->who.len == 0 || fl_access_team(present->access, edit->who) != NULL)
+    if (edit->who.len == 0 || fl_access_team(present->access, edit->who) != NULL ||
+        fl_rules_name(present->rules, edit->who))
         return 0;
-    for (size_t i = 0; i < fl_rules_count(present->rules); i++) {
-        const struct fl_access_rule *rule = fl_rules_at(present->rules, i);
-
-        if (rule->is_who_prefix && rule->who.len != 0 && fl_str_has_prefix(edit->who, rule->who))
-            return 0;
-    }
     return cli_error(
         "the access document has no team \"%.*s\": see \"fencelock team ls\", or add it",
         FL_STR_ARGS(edit->who));
@@ -78,16 +73,28 @@ static int check_default_prefix(const struct cli_team_edit *edit, const struct f
     return 0;
 }
 
+static bool is_admin(const struct cli_team_edit *edit)
+{
+    return edit->rights == FL_RIGHTS_ALL; /* which is valid only for all names */
+}
+
 int cli_add_team(void *ctx, const struct fl_document *present, bool is_repeated,
                  struct fl_buf *text)
 {
-    const struct cli_team_edit *edit = ctx;
+    struct cli_team_edit *edit = ctx;
 
     (void)is_repeated;
     if (fl_access_team(present->access, edit->who) != NULL)
         return cli_error("the team \"%.*s\" exists already. For a new secret, use \"fencelock team "
                          "rotate\". For other rights, use \"fencelock access apply\"",
                          FL_STR_ARGS(edit->who));
+    edit->has_more_rights = fl_rules_allow_all(present->rules, edit->who) && !is_admin(edit);
+    if (edit->has_more_rights && fl_rules_allow_everybody_all(present->rules) &&
+        !fl_rules_allow_all(present->rules, FL_STR("")))
+        return cli_error(
+            "the rule \"* all *\" would make \"%.*s\" an administrator, like every other "
+            "team. Remove that rule with \"fencelock access apply\" first",
+            FL_STR_ARGS(edit->who));
     put_edited(text, edit, present, true);
     for (size_t i = 0; i < edit->n_prefixes; i++)
         fl_document_put_rule(text,
@@ -124,11 +131,11 @@ int cli_remove_team(void *ctx, const struct fl_document *present, bool is_repeat
     const struct fl_team *team = fl_access_team(present->access, edit->who);
 
     put_edited(text, edit, present, edit->secret_id != NULL);
-    edit->keeps_rights = false;
+    edit->has_more_rights = false;
     for (size_t i = 0; i < fl_rules_count(present->rules); i++) {
         const struct fl_access_rule *rule = fl_rules_at(present->rules, i);
 
-        edit->keeps_rights |= rule->is_who_prefix && fl_str_has_prefix(edit->who, rule->who);
+        edit->has_more_rights |= rule->is_who_prefix && fl_str_has_prefix(edit->who, rule->who);
     }
     if (is_repeated) /* the first attempt has found it, and may have removed it */
         return 0;

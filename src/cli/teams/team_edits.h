@@ -19,7 +19,9 @@ struct cli_team_edit {
     } limits[FL_TEAM_LIMITS];
     const struct cli_secret *secret; /* to add, or NULL */
     const char *secret_id;           /* to remove; NULL: the whole team */
-    bool keeps_rights;               /* result of a removal: a pattern still matches the team */
+    /* The result: a pattern gives all rights to the team that was added, or some to the team that
+     * was removed. */
+    bool has_more_rights;
 };
 
 cli_edit cli_add_team;

@@ -1,10 +1,15 @@
 """`fencelock team`, `access` and `init --admin` on a healthy cluster."""
+import contextlib
+import json
+import pathlib
 import re
 import subprocess
+import threading
 import unittest
 
 from cluster.teams.team_bed import Secured, hash_of
-from rig import PATIENCE, TOOL, Process, at_once, environment, run, wait_for
+from rig import PATIENCE, TOOL, Bed, Process, Proxy, at_once, environment, run, wait_for
+from rig.access import secret_line
 from rig.calls import error_of
 
 UNKNOWN = "CREDENTIAL_UNKNOWN"
@@ -95,6 +100,36 @@ class Teams(Secured):
         self.tool("access", "show", who="payments", code=77)
         self.assertEqual(self.tool("access", "show", who="backups").stdout, before)
         self.add("shop", "--prefix=shop/")  # the nearest correct command
+
+    def test_a_rule_for_everybody_does_not_make_a_new_team_an_administrator_silently(self):
+        def notices():
+            return [problem["text"] for problem in self.json("status")["verdict"]["problems"] if "* all *" in problem["text"]]
+        self.assertEqual(notices(), [])
+        self.apply(self.next_document("* all *", "anonymous all *"))
+        self.assertIn("not yet in force", self.tool("team", "add", "early").stderr)
+        self.assertEqual(len(notices()), 1)
+        self.apply(self.next_document().replace("anonymous all *", ""))
+        refused = self.tool("team", "add", "billing", code=70)
+        self.assertEqual((refused.stdout, "* all *" in refused.stderr, len(notices())), ("", True, 1))
+        self.assertNotIn("in force, because", self.tool("team", "add", "second", "--admin").stderr)
+        self.apply(self.next_document().replace("\n* all *", "\n* read *"))
+        self.assertNotIn("in force, because", self.tool("team", "add", "billing").stderr)
+        self.assertEqual(notices(), [])
+
+    def test_a_refusal_advises_no_more_than_the_team_needs(self):
+        self.add("payments")
+        self.add("writer", "--rights=acquire", "--prefix=writer/")
+        session = self.stub("payments").create_session()
+        for who, command, advice in (("payments", f"end-session {session} --reason stuck", 'right "force" on their prefix'),
+                                     ("payments", "team rotate payments", "ask one"),
+                                     ("payments", "team limit payments holds=5", "ask one"),
+                                     ("payments", "force-release payments/1 --token 1 --reason x", "payments force payments/"),
+                                     ("writer", "ls", "writer read PREFIX/")):
+            with self.subTest(command):
+                said = self.tool(*command.split(), who=who, code=77).stderr
+                self.assertIn(advice, said)
+                self.assertNotRegex(said, r"(admin|all|read) \*")
+        self.assertIn("payments admin *", self.tool("backup", "saved", who="payments", code=77).stderr)
 
     def test_writers_at_the_same_time_all_succeed(self):
         names = [f"team{i}" for i in range(8)]
@@ -190,6 +225,46 @@ class Teams(Secured):
         self.assertIn("quiet/1", str(next(quiet)))
 
 
+class LostAnswer(unittest.TestCase):
+    """Without TLS, so that the proxy can see the change. It passes that request on, and drops all answers from then on."""
+
+    def setUp(self):
+        self.bed = self.enterContext(Bed(nodes=1))
+        self.bed.apply("ops all *", secret_line("ops"))
+
+    def team(self, *arguments, code=69):
+        is_cut = threading.Event()
+
+        def hold_back(data, is_answer):
+            if not is_answer and b"billing acquire" in data:
+                is_cut.set()
+            elif is_cut.is_set():
+                has_ended.wait()
+        has_ended = threading.Event()
+        with Proxy(self.bed.endpoints()) as proxy, contextlib.ExitStack() as stack:
+            stack.callback(has_ended.set)
+            proxy.hold_back = hold_back
+            return run(TOOL, "team", *arguments, "--timeout=5s", code=code, cwd=self.bed.dir,
+                       env=environment(ENDPOINTS=proxy.endpoint, CREDENTIAL="ops"))
+
+    def assert_works(self, secret):
+        self.bed.tool("run", "billing/1", "--", "true", env=environment(ENDPOINTS=self.bed.endpoints(), CREDENTIAL=secret))
+
+    def test_the_secret_is_printed(self):
+        done = self.team("add", "billing")
+        self.assertIn(f"shows the ID {hash_of(done.stdout.strip())[:8]}", done.stderr)
+        self.assert_works(done.stdout.strip())
+        result = json.loads(self.team("rotate", "billing", "--json").stdout)
+        self.assertIn("error", result)
+        self.assert_works(result["credential"])
+
+    def test_the_folder_is_kept_unless_the_change_was_refused(self):
+        self.assertIn("may have taken effect", self.team("add", "billing", "--folder=kept").stderr)
+        self.assert_works(pathlib.Path(self.bed.dir, "kept/secret").read_text().strip())
+        self.team("add", "billing", "--folder=refused", code=70)
+        self.assertFalse(pathlib.Path(self.bed.dir, "refused").exists())
+
+
 class Documents(Secured):
     def setUp(self):
         self.start()
@@ -200,6 +275,8 @@ class Documents(Secured):
                 (self.next_document("a limit hold=1"), 64, "line 4 has an unknown limit"),
                 (self.next_document(f"b {own}"), 64, "same hash"),
                 (self.next_document("a limit holds=1", "a limit waits=1 holds=2"), 64, "line 5 repeats a limit"),
+                (self.next_document("billing read *", "biling limit holds=1"), 64, 'unknown team "biling"'),
+                (self.next_document("* read *", "biling limit holds=1"), 64, 'unknown team "biling"'),
                 (self.next_document("team-* limit holds=1"), 64, "pattern"),
                 (self.next_document("#" * (4 << 20)), 64, "larger than"),
                 ("serial 2\nops all *\n", 64, "the secret that you use"),
@@ -210,6 +287,13 @@ class Documents(Secured):
                 self.assertIn(cause, self.apply(text, code=code).stderr)
         self.assertIn("+ a read *\n", self.apply(self.next_document("a read *"), "--dry-run").stdout)
         self.assertEqual(self.document(), before)
+
+    def test_a_limit_needs_a_rule_a_secret_or_an_earlier_mention_of_its_team(self):
+        self.apply(self.next_document("a read a/", "b-* read b/", f"c sha256:{hash_of('c')}",
+                                      *(f"{who} limit holds=1" for who in ("a", "b-1", "c"))))
+        self.apply(self.next_document().replace("a read a/", ""))
+        self.add("payments")
+        self.assertIn("a limit holds=1\n", self.document())
 
     def test_a_file_that_has_missed_a_change_is_refused_with_the_difference(self):
         in_git = self.next_document("reports read *")
@@ -233,7 +317,8 @@ class Documents(Secured):
         self.assertEqual(stub.Status().nodes[0].applied_index, index)
 
     def test_a_file_as_an_editor_saves_it_reads_like_a_clean_one(self):
-        text = self.next_document('"café team" read "shared things/"', "a\tLIMIT\tholds = 5, waits=6  # why")
+        text = self.next_document('"café team" read "shared things/"', "a read a/",
+                                  "a\tLIMIT\tholds = 5, waits=6  # why")
         self.apply(("\ufeff" + text.replace("\n", "\r\n")).encode())
         shown = self.document()
         self.assertIn("a limit holds=5 waits=6\n", shown)
