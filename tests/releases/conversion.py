@@ -61,8 +61,8 @@ class Case(unittest.TestCase):
                    cwd=self.old)
 
     def restore(self, *options):
-        return run(TOOL, "restore", "backup.flb", "--old-ttl=0", *stored.as_first_node(self.bed), *options,
-                   cwd=self.old)
+        return run(TOOL, "restore", "backup.flb", "--old-ttl=0", "--access=backup", *stored.as_first_node(self.bed),
+                   *options, cwd=self.old)
 
     def files(self):
         return {path: (path.stat().st_size, read(path)) for path in self.old.rglob("*") if path.is_file()}
@@ -84,6 +84,7 @@ class Conversion(Case):
         done = self.convert(*nodes)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.bed.start(1)
+        stored.give_document(self.bed)
         state = self.facts["state"]
         self.assertEqual(stored.observe(self.bed.lock(self.bed.leader()), state["locks"]), state)
         self.bed.kill(1)

@@ -270,6 +270,10 @@ def facts_of(commit, stub, names):
     return facts
 
 
+def files_of(bed):
+    return ["--rules", f"{bed.dir}/rules", "--credentials", f"{bed.dir}/credentials"]
+
+
 def write_rules(bed, text):
     with open(f"{bed.dir}/rules", "w") as file:
         file.write(text)
@@ -286,7 +290,7 @@ def run_cluster(bed, commit, programs, redis):
         return error_of(lambda: stub.Acquire(session_id=first.a, name=name))[1] is None
 
     write_rules(bed, RULES.format(serial=1))
-    bed.options += ["--rules", f"{bed.dir}/rules", "--snapshot-every", "400"]
+    bed.options += [*files_of(bed), "--snapshot-every", "400"]
     bed.programs = {i: f"{programs}/fencelockd" for i in (1, 2, 3, 4)}
     stored.use_stored_addresses(bed, commit)
     for i in bed.nodes:
@@ -328,7 +332,7 @@ def run_without_snapshot(commit, programs, directory):
         write_rules(bed, RULES.format(serial=1) + TAIL_RULES)
         bed.programs = {1: f"{programs}/fencelockd"}
         stored.use_stored_addresses(bed, commit)
-        bed.start(1, "--bootstrap", "--rules", f"{bed.dir}/rules")
+        bed.start(1, "--bootstrap", *files_of(bed))
         wait_for(lambda: error_of(bed.lock(1).ListSessions)[0].name == "OK", "a leader with rules")
         stories = [tell_story(commit, bed.endpoints(), prefix) for prefix in ("snapshot/", "tail/")]
         facts = facts_of(commit, bed.lock(1), stories[0].names | stories[1].names)
@@ -371,7 +375,7 @@ def run_with_document(commit, programs, directory):
             file.write(secret_line("ops"))
         bed.programs = {1: f"{programs}/fencelockd"}
         stored.use_stored_addresses(bed, commit)
-        bed.start(1, "--bootstrap", "--rules", f"{bed.dir}/rules", "--client-sessions=500")
+        bed.start(1, "--bootstrap", *files_of(bed), "--client-sessions=500")
         stub = bed.lock(1)
         wait_for(lambda: error_of(stub.ListSessions)[0].name == "OK", "a leader with rules")
         tool("access", "import")

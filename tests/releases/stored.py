@@ -40,13 +40,22 @@ def data(bed, node_id):
 
 @contextlib.contextmanager
 def stopped_bed(nodes):
-    """A Bed whose nodes are not started. They know the identity "payments", but have no file of rules."""
+    """A Bed whose nodes are not started. The file `credentials` in its folder knows the identity "payments"."""
     with contextlib.ExitStack() as stack:
         bed = stack.push(Bed(nodes))
         with open(os.path.join(bed.dir, "credentials"), "w") as file:
             file.write(f"payments sha256:{hashlib.sha256(SECRET.encode()).hexdigest()}\n")
-        bed.options = ["--credentials", file.name]
         yield bed
+
+
+def give_document(bed):
+    """Runs the manual's commands for data with rules from a file, on a bed whose nodes run."""
+    page = pathlib.Path(rig.ROOT, "docs/operations/teams.md").read_text()
+    commands = page.partition("### Data with rules from a file")[2].split("```")[1].removeprefix("sh")
+    rig.replace_file(f"{bed.dir}/fencelockd.conf", "cluster = bed", *(f"peer = {i}={bed.peer(i)}" for i in bed.alive()))
+    environment = rig.environment() | {"PATH": f"{rig.BIN}:{os.defpath}"}
+    run("sh", "-ec", commands.replace("/etc/fencelock", bed.dir), cwd=bed.dir, env=environment, check=True)
+    bed.await_document()
 
 
 def use_stored_addresses(bed, commit):

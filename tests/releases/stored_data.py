@@ -193,11 +193,19 @@ class StoredData(unittest.TestCase):
                        for name in ("foreign/1", f"{team}/1", f"{team}/2", f"{team}/3")]
         self.assertEqual(reasons, ["PERMISSION_DENIED", None, None, "OVER_QUOTA"])
 
+    def assert_closed(self, bed):
+        """The stored rules allow anonymous clients much, but there is no document."""
+        wait_for(lambda: "access apply" in bed.tool("ls", "--timeout=200ms", code=69).stderr, "the rules")
+        with contextlib.closing(Stub(bed.endpoints(), stored.SECRET)) as payments:
+            for stub in bed.lock(1), payments:
+                self.assertEqual(error_of(stub.create_session)[1], "NODE_STARTING")
+
     def open_converted(self, commit):
         with stored.stopped_bed(2) as bed:
             facts = stored.unpack(commit, f"{bed.dir}/old")
             self.succeed(TOOL, "convert", *(f"{bed.dir}/old/{i}/data" for i in (1, 2, 3)), *stored.as_first_node(bed))
             bed.start(1)
+            stored.give_document(bed)
             self.assert_whole(bed.lock(bed.leader()), facts)
             bed.start(2)
             bed.tool("node", "add", f"2=127.0.0.1:{bed.peer_ports[2]}", ids=[1])
@@ -210,6 +218,7 @@ class StoredData(unittest.TestCase):
             with stored.redis_of(commit, bed, facts.get("redis")) as redis:
                 for i in 2, 3, 4:
                     bed.start(i)
+                stored.give_document(bed)
                 self.assert_whole(bed.lock(bed.leader()), facts)
                 if redis:
                     self.assert_fast_sessions_work(bed, redis, facts)
@@ -228,6 +237,8 @@ class StoredData(unittest.TestCase):
                 os.rename(f"{bed.dir}/old/no-snapshot", stored.data(bed, 1))
                 stored.use_stored_addresses(bed, commit)
                 bed.start(1)
+                self.assert_closed(bed)
+                stored.give_document(bed)
                 self.assert_whole(bed.lock(bed.leader()), facts["no_snapshot"])
 
     def test_a_directory_with_an_access_document_opens(self):
@@ -263,8 +274,12 @@ class StoredData(unittest.TestCase):
             with self.subTest(release=commit), stored.stopped_bed(1) as bed:
                 facts = stored.unpack(commit, f"{bed.dir}/old")
                 self.assertIn("is valid", self.succeed(DAEMON, "--check-backup", f"{bed.dir}/old/backup.flb"))
-                self.succeed(TOOL, "restore", f"{bed.dir}/old/backup.flb", "--old-ttl=0", *stored.as_first_node(bed))
+                restore = TOOL, "restore", f"{bed.dir}/old/backup.flb", "--old-ttl=0", *stored.as_first_node(bed)
+                self.assertIn("has rules from a file, but no access document", run(*restore).stderr)
+                self.succeed(*restore, "--access=backup")
                 bed.start(1)
+                self.assert_closed(bed)
+                stored.give_document(bed)
                 stub = bed.lock(bed.leader())
                 names = [f"snapshot/{name}" for name in ("exclusive", "shared", "counted", "delayed")]
                 delayed = {"limit": 0, "is_delayed": True, "holders": [], "waiters": []}

@@ -123,13 +123,16 @@ class Bed:
 
     def peer_port_options(self):
         """With these, `fencelock access` and `fencelock team` need no secret."""
-        return [*self.cluster_options(), *(self.certs.node_options(1, self.nodes) if self.certs else [])]
+        tls = self.certs.node_options(1, self.nodes) if self.certs else []
+        return [*self.cluster_options(), *(word for word in tls if not str(word).startswith("--gateway-name="))]
 
     def apply(self, *lines):
         """Replaces the access document, and waits until each running node uses it."""
         if self.programs and not any("using the access document" in self.log(i) for i in self.nodes):
             change_access("import", *self.peer_port_options())  # 0.13.0 cannot apply a first document
-        serial = apply_access(self.peer_port_options(), *lines)
+        self.await_document(apply_access(self.peer_port_options(), *lines))
+
+    def await_document(self, serial=""):
         for i in self.alive():
             self.nodes[i].process.await_log(f"using the access document with serial {serial}")
 

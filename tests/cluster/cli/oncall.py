@@ -12,8 +12,8 @@ import unittest
 import grpc
 
 from rig import (ROOT, TOOL, Bed, Certs, Daemon, Redis, ask_http, environment, free_address, metrics, output,
-from rig.access import secret_lines
                  shown_on_terminal, tool, wait_for)
+from rig.access import secret_lines
 from rig.calls import Stub
 from rig.redis_deployments import tls_options
 

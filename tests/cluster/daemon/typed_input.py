@@ -32,6 +32,11 @@ class Programs(unittest.TestCase):
         self.write("conf", text)
         return self.call(DAEMON, "--config=conf", "--check-config", *options, **more)
 
+    def read_document(self, text, code):
+        """`code` is 69 for a valid document, since there is no cluster. Returns the errors."""
+        return self.call(TOOL, "access", "apply", self.write("access", text), "--timeout=100ms", ENDPOINTS=free_address(),
+                         code=code).stderr
+
     def start(self, text, *options, node=1, peer=None, access=()):
         """Returns the process and its client port. `access` has the lines of its access document."""
         self.write("conf", text)
@@ -90,9 +95,8 @@ class Options(Programs):
                      "metrics_prefix = all", "audit_log = ./stdout", "audit_log = none", "audit_log = /dev/stdout"):
             self.check(f"{NODE}{line}\n")
         for prefix, code in ('""', 64), ("a/, ''", 64), ("*", 69):
-            done = self.call(TOOL, "access", "apply", self.write("access", f"serial 1\na read {prefix}\n"),
-                             "--timeout=100ms", ENDPOINTS=free_address(), code=code)
-            self.assertEqual("line 2 has an empty prefix" in done.stderr, code == 64)
+            said = self.read_document(f"serial 1\na read {prefix}\n", code)
+            self.assertEqual("line 2 has an empty prefix" in said, code == 64)
 
     def test_a_setting_that_the_access_document_has_replaced_is_refused_with_the_upgrade_step(self):
         for name, value in (("rules", "/etc/rules"), ("credentials", "/etc/credentials"), ("client_acquires", "5"),
@@ -250,13 +254,6 @@ class Options(Programs):
             self.assertEqual(self.call(TOOL, "run", "a", "--timeout=1m", *words, "--", "true").stderr, "")
         self.assertIn("unknown option: -t: ", self.call(TOOL, "ls", "-timeout", "5", code=64).stderr)
 
-    def test_rules_for_1500_teams_fit_and_a_larger_file_than_the_limit_is_not_read(self):
-        rules = self.write("rules", "serial 1\n" + "".join(
-            f"spiffe://prod.example.org/ns/team-{i // 3}/sa/service-{i} all team-{i // 3}/\n" for i in range(4500)))
-        self.assertIn("4500 rules", self.check(NODE, RULES=rules).stdout)
-        os.truncate(rules, 33 << 20)
-        self.assertIn("larger than 32 MiB", self.check(NODE, RULES=rules, code=64).stderr)
-
     def test_a_name_can_include_quotes_or_a_comment_sign(self):
         done = self.check("node_id = 1\npeer = 1=a\ndir = 'data # ssd'\ncluster = '\"eu\"'\n")
         self.assertIn('dir = data # ssd  # conf, line 3\ncluster = "eu"  #', done.stdout)
@@ -265,7 +262,6 @@ class Options(Programs):
         for option in "join = yes", "peer_questions = 5":
             said = self.check(f"{NODE}{option}\n", code=64).stderr
             self.assertIn(f'"{option.split()[0]}" in line 4 of conf is not a known option', said)
-        self.assertIn("FENCELOCK_PEER_QUESTIONS", self.check(NODE, code=64, PEER_QUESTIONS="5").stderr)
 
     def test_a_node_joins_with_the_address_of_one_member(self):
         first, second = (f"127.0.0.1:{port}" for port in free_ports(2))
@@ -287,22 +283,18 @@ class Options(Programs):
 
     def test_a_comment_of_another_language_gives_no_access(self):
         for rest in (" // y/", ", //y/", " /* y/ */"):
-            rules = self.write("rules", f"serial 1\na read x/{rest}\n")
-            self.assertIn("line 2 has // or /*", self.check(NODE, RULES=rules, code=64).stderr)
-        self.assertIn("2 rules", self.check(NODE, RULES=self.write("rules", 'serial 1\na read //x/ "//y/"\n')).stdout)
+            self.assertIn("line 2 has // or /*", self.read_document(f"serial 1\na read x/{rest}\n", 64))
+        self.read_document('serial 1\na read //x/ "//y/"\n', 69)
 
     def test_long_paths_work(self):
         deep = "/".join(["d" * 200] * 15)
         (self.dir / deep).mkdir(parents=True)
-        self.write(f"{deep}/rules", "serial 1\nanonymous all *\n")
-        _, endpoint = self.start(f"dir = {deep}/data/\nrules = {deep}/rules\n")
-        self.await_log("serial 1")
-        self.write(f"{deep}/rules", "serial 22\nanonymous all *\n")
-        self.await_log("serial 22")
+        _, endpoint = self.start(f"dir = {deep}/data/\naudit_log = {deep}/audit\n")
         self.call(TOOL, "backup", f"{deep}/backup", "--timeout=1m", ENDPOINTS=endpoint)
         self.call(TOOL, "restore", f"{deep}/backup", f"--dir={deep}/new/", "--node-id=1", "--cluster=copy",
                   f"--peer=1=127.0.0.1:{free_port()}")
-        self.assertIn("No such file", self.check(NODE, RULES=f"{deep}/none", code=64).stderr)
+        self.assertIn("BeginBackup", (self.dir / deep / "audit").read_text())
+        self.assertIn("No such file", self.check(NODE, REDIS_CA=f"{deep}/none", code=64).stderr)
         self.assertIn("path too long", self.call(TOOL, "acquire", "x", "--hold-session", "a" * 30000, code=64).stderr)
 
 

@@ -163,7 +163,7 @@ class OtherTeam(unittest.TestCase):
         for name, text in shown.items():
             with self.subTest(name):
                 self.assertIn("bill/", text)
-                self.assertNotIn("secret", text)
+                self.assertNotRegex(text, "secret[-/]|payments")
 
     def test_a_stranger_grows_no_log(self):
         entries, began = self.ops.Status().nodes[0].last_index, time.monotonic()
