@@ -76,13 +76,15 @@ class Import(unittest.TestCase):
                 return "access import" in answer.body
             wait_for(says_why, "the cause")
             for secret in self.production.secrets["payments"], "unknown", None:
-                with contextlib.closing(Stub(self.bed.endpoints([1]), secret, self.production.certs.credentials())) as stub:
+                stub = Stub(self.bed.endpoints([1]), secret, self.production.certs.credentials())
+                with contextlib.closing(stub):
                     self.assertEqual(error_of(stub.create_session)[1], "NODE_STARTING")
             through_new_gateway = run(TOOL, "access", "import", *self.bed.peer_port_options(), code=64)
             self.assertIn("would drop the secrets and limits", through_new_gateway.stderr)
             self.bed.terminate(1)
         self.bed.start(1)
-        wait_for(lambda: self.bed.tool("transfer-leader", "--to=1", ids=[2], check=False).returncode == 0, "a new leader")
+        wait_for(lambda: self.bed.tool("transfer-leader", "--to=1", ids=[2], check=False).returncode == 0,
+                 "a new leader")
         self.assertIn("would drop the secrets and limits", self.bed.tool("access", "import", ids=[2], code=64).stderr)
         self.bed.options = usual
         restart(self.bed, 1, self.old)

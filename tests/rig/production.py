@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from .calls import Stub
 
 OPTIONS = {"name_acquires": "20", "name_waits": "10000", "lease_max": "1h"}
-LIMITS = {"acquires": "1000", "queries": "100", "sessions": "500", "holds": "100000", "waits": "10000"}  # of each client
+LIMITS = {"acquires": "1000", "queries": "100", "sessions": "500", "holds": "100000", "waits": "10000"}  # per client
 REPORTS_ACQUIRES = "50"  # of the team "reports"
 PREFIX_HOLDS = 50000
 

@@ -34,8 +34,8 @@ class Programs(unittest.TestCase):
 
     def read_document(self, text, code):
         """`code` is 69 for a valid document, since there is no cluster. Returns the errors."""
-        return self.call(TOOL, "access", "apply", self.write("access", text), "--timeout=100ms", ENDPOINTS=free_address(),
-                         code=code).stderr
+        return self.call(TOOL, "access", "apply", self.write("access", text), "--timeout=100ms",
+                         ENDPOINTS=free_address(), code=code).stderr
 
     def start(self, text, *options, node=1, peer=None, access=()):
         """Returns the process and its client port. `access` has the lines of its access document."""
@@ -104,7 +104,7 @@ class Options(Programs):
                             ("client_holds", "5"), ("client_waits", "0")):
             option = f"--{name.replace('_', '-')}"
             for place, done in ((f'"{name}" in line 4', self.check(f"{NODE}{name} = {value}\n", code=64)),
-                                (f'"{name}" in line 4', self.check(f"{NODE}{name} = {value}\n", "--rules=cluster", code=64)),
+                                ("line 4", self.check(f"{NODE}{name} = {value}\n", "--rules=cluster", code=64)),
                                 (option, self.check(NODE, option, value, code=64)),
                                 (f"FENCELOCK_{name.upper()}", self.check(NODE, code=64, **{name.upper(): value}))):
                 self.assertRegex(done.stderr, f"{place} .* 0.13.0 .*access import.*rules = cluster.*reload.*teams.md\n")

@@ -102,7 +102,8 @@ class Limits(Programs):
 
     def test_only_authenticated_connections_are_never_closed_to_make_room(self):
         self.call(TOOL, "cert", "node-1", "--host=127.0.0.1")
-        node = self.start(SMALL + TLS, access=[*OPEN, secret_line("ops", "valid"), secret_line("ops", "expired", -86400)])[0]
+        node = self.start(SMALL + TLS, access=[*OPEN, secret_line("ops", "valid"),
+                                               secret_line("ops", "expired", -86400)])[0]
 
         def client(protocol, kind):
             """Returns a function that makes a request, and says whether the connection is still open."""

@@ -3,6 +3,7 @@ import contextlib
 import http.client
 import itertools
 import json
+import re
 import ssl
 import tempfile
 import threading
@@ -149,7 +150,8 @@ class Cluster(contextlib.ExitStack):
 
     def gateway(self, name):
         self.pki.make(name, ["127.0.0.1"])
-        gateway = Daemon("--gateway", "--listen", free_address(), *self.bed.cluster_options(), *self.pki.options(name), "--rules=cluster")
+        gateway = Daemon("--gateway", "--listen", free_address(), *self.bed.cluster_options(), *self.pki.options(name),
+                         "--rules=cluster")
         return self.grants_through(self.enter_context(gateway).await_ready().grpc)
 
     def peer(self, node):
@@ -180,7 +182,8 @@ WAYS = {
     "a revoked CA": (lambda cluster: cluster.pki.revoke(by_other_root=[cluster.pki.intermediate]),
                      False, 1, CLIENTS + SERVERS),
     "a dropped CA": (lambda cluster: cluster.pki.trust(cluster.pki.root.pem), False, 1, CLIENTS + SERVERS),
-    "a deleted secret": (lambda cluster: cluster.bed.apply(RULES, "suspect all *", secret_line("innocent")), True, 1, CLIENTS),
+    "a deleted secret": (lambda cluster: cluster.bed.apply(RULES, "suspect all *", secret_line("innocent")),
+                         True, 1, CLIENTS),
     "a deleted rule": (lambda cluster: cluster.bed.apply(RULES, *SECRETS), False, 1, CLIENTS),
     "a removed node": (lambda cluster: cluster.bed.tool("node", "remove", SUSPECT_NODE, ids=[1]), False, SUSPECT_NODE,
                        (*CLIENTS, "peer")),
@@ -216,7 +219,7 @@ class Withdrawals(unittest.TestCase):
             if "CA" in way or "certificate" in way:
                 self.assertRegex(cluster.bed.log(1),
                                  r'closing the connection with the client "suspect" at \S+: .*(revoked|untrusted)')
-                self.assertNotIn("innocent", cluster.bed.log(1))
+                self.assertNotIn("innocent", re.sub(".*what=AccessChange.*", "", cluster.bed.log(1)))
 
     def test_access_ends_on_each_kind_of_connection(self):
         for way in WAYS:

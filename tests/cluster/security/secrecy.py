@@ -81,7 +81,8 @@ class Secrecy(Programs):
         passwords = ["first-password", "second-password"]
         redis = self.enterContext(Redis(requirepass=passwords[0]))
         settings = f"{SMALL}{TLS}{RULES}log_level = debug\nredis = {redis.address}\nredis_password = "
-        node, endpoint = self.start(settings + passwords[0], access=["ops all *", (self.dir / "credentials").read_text()])
+        node, endpoint = self.start(settings + passwords[0],
+                                    access=["ops all *", (self.dir / "credentials").read_text()])
         tls, seen = ssl.create_default_context(cafile=self.dir / "certs/ca.crt"), {}
         for credential, code in (secret, 0), (unknown, 77):
             for command in "run a --timeout=1m -- true", "backup saved", "status --json", "sessions", "history a":

@@ -1,4 +1,5 @@
-"""A cluster without an access document: how it waits for one, and how it gets it. tests/releases has those with stored rules."""
+"""A cluster without an access document: how it waits for one, and how it gets it.
+tests/releases has the clusters with stored rules."""
 import signal
 import unittest
 
@@ -41,7 +42,8 @@ class OpenCluster(Secured):
         self.assertIn("remove that setting and reload", self.http(1, "/readyz").body)
         self.assertIn("remove that setting and reload", self.tool("ls", "--timeout=3s", nodes=[1], code=69).stderr)
         for call in (self.stranger.Status, self.stranger.create_session, self.stranger.BeginBackup, lambda: next(watch),
-                     lambda: self.stranger.Release(**self.hold), lambda: self.stranger.Acquire(name="new", lease_ms=9000),
+                     lambda: self.stranger.Release(**self.hold),
+                     lambda: self.stranger.Acquire(name="new", lease_ms=9000),
                      lambda: self.stranger.SetAccess(document="anonymous all *")):
             self.assertEqual(error_of(call)[1], CLOSED)
         self.assertIsNotNone(error_of(lambda: self.stranger.Release(session_id="s_" + "1" * 32, **self.hold))[1])

@@ -103,7 +103,8 @@ class Teams(Secured):
 
     def test_a_rule_for_everybody_does_not_make_a_new_team_an_administrator_silently(self):
         def notices():
-            return [problem["text"] for problem in self.json("status")["verdict"]["problems"] if "* all *" in problem["text"]]
+            return [problem["text"] for problem in self.json("status")["verdict"]["problems"]
+                    if "* all *" in problem["text"]]
         self.assertEqual(notices(), [])
         self.apply(self.next_document("* all *", "anonymous all *"))
         self.assertIn("not yet in force", self.tool("team", "add", "early").stderr)
@@ -120,11 +121,12 @@ class Teams(Secured):
         self.add("payments")
         self.add("writer", "--rights=acquire", "--prefix=writer/")
         session = self.stub("payments").create_session()
-        for who, command, advice in (("payments", f"end-session {session} --reason stuck", 'right "force" on their prefix'),
-                                     ("payments", "team rotate payments", "ask one"),
-                                     ("payments", "team limit payments holds=5", "ask one"),
-                                     ("payments", "force-release payments/1 --token 1 --reason x", "payments force payments/"),
-                                     ("writer", "ls", "writer read PREFIX/")):
+        for who, command, advice in (
+                ("payments", f"end-session {session} --reason stuck", 'right "force" on their prefix'),
+                ("payments", "team rotate payments", "ask one"),
+                ("payments", "team limit payments holds=5", "ask one"),
+                ("payments", "force-release payments/1 --token 1 --reason x", "payments force payments/"),
+                ("writer", "ls", "writer read PREFIX/")):
             with self.subTest(command):
                 said = self.tool(*command.split(), who=who, code=77).stderr
                 self.assertIn(advice, said)
@@ -226,7 +228,7 @@ class Teams(Secured):
 
 
 class LostAnswer(unittest.TestCase):
-    """Without TLS, so that the proxy can see the change. It passes that request on, and drops all answers from then on."""
+    """Without TLS, so that the proxy can see the change. It drops all answers from then on."""
 
     def setUp(self):
         self.bed = self.enterContext(Bed(nodes=1))
@@ -248,7 +250,8 @@ class LostAnswer(unittest.TestCase):
                        env=environment(ENDPOINTS=proxy.endpoint, CREDENTIAL="ops"))
 
     def assert_works(self, secret):
-        self.bed.tool("run", "billing/1", "--", "true", env=environment(ENDPOINTS=self.bed.endpoints(), CREDENTIAL=secret))
+        self.bed.tool("run", "billing/1", "--", "true",
+                      env=environment(ENDPOINTS=self.bed.endpoints(), CREDENTIAL=secret))
 
     def test_the_secret_is_printed(self):
         done = self.team("add", "billing")
