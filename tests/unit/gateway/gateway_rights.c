@@ -448,9 +448,10 @@ TEST_WITH(among_strangers_an_open_document_only_lets_holders_keep_their_locks, s
 
 /* --- Before the first document (G14) --- */
 
-static bool has_health(void *is_serving)
+static bool is_healthy(struct rig *rig)
 {
-    return rig_is_serving == *(bool *)is_serving;
+    rig_pass(rig, 150); /* a tick */
+    return rig_is_serving;
 }
 
 static void assert_closed(struct rig *rig)
@@ -460,14 +461,14 @@ static void assert_closed(struct rig *rig)
     assert_ended(describe_stale(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
     assert_ended(release_by_token(rig), FL_RPC_UNAVAILABLE, "NODE_STARTING");
     assert_non_null(fl_gateway_why_closed(rig->gateway));
-    rig_wait(rig, has_health, &(bool){false});
+    assert_false(is_healthy(rig));
 }
 
 static void assert_open(struct rig *rig)
 {
     assert_false(acquire(rig)->is_finished);
     assert_null(fl_gateway_why_closed(rig->gateway));
-    rig_wait(rig, has_health, &(bool){true});
+    assert_true(is_healthy(rig));
 }
 
 TEST_WITH(a_gateway_that_requires_a_document_only_lets_holders_keep_their_locks, struct rights *r)
