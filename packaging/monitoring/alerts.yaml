@@ -115,11 +115,13 @@ groups:
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-node-is-cut-off
 
       - alert: FencelockTwoClusters
-        expr: group by (cluster, namespace, job) (max_over_time(fencelock_node_meets_other_cluster[5m]) == 1)
+        expr: |
+          group by (cluster, namespace, job) (max_over_time(fencelock_node_meets_other_cluster[5m]) == 1
+            or max_over_time(fencelock_node_meets_old_copy[5m]) == 1)
         labels: {severity: critical}
         annotations:
           summary: Two clusters with the name of {{ $labels.job }} run
-          description: Both may grant the same locks. Stop the older one.
+          description: Both may grant the same locks. Stop the older one, or the node that runs from an old copy.
           verdict: TWO_CLUSTERS
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#two-clusters-run
 

@@ -43,6 +43,7 @@ tests:
       - {series: 'fencelock_gateway_nodes_unreachable{job="fencelock", instance="1"}', values: '0x9 stale 0 1 0 1 0x26'}
       - {series: 'fencelock_gateway_nodes_unreachable{job="fencelock", instance="2"}', values: '0x9 1 0 stale 0 1 0x26'}
       - {series: 'fencelock_node_meets_other_cluster{job="fencelock", instance="1"}', values: '0x40'}
+      - {series: 'fencelock_node_meets_old_copy{job="fencelock", instance="1"}', values: '0x40'}
       - {series: 'fencelock_gateways_with_other_redis{job="fencelock", instance="1"}', values: '0x9 1x5 0x25'}
     promql_expr_test:
       - {expr: 'max_over_time(ALERTS{alertstate="firing"}[40m])', eval_time: 40m, exp_samples: []}
@@ -167,6 +168,9 @@ tests:
       - {series: 'fencelock_ready{job="unready"}', values: '0x30'}
       - {series: 'fencelock_gateway_has_leader{job="unready"}', values: '1x30'}
       - {series: 'fencelock_node_meets_other_cluster{job="two"}', values: '0x27 1 0x2'}
+      - {series: 'fencelock_node_meets_old_copy{job="two"}', values: '0x30'}
+      - {series: 'fencelock_node_meets_other_cluster{job="old copy"}', values: '0x30'}
+      - {series: 'fencelock_node_meets_old_copy{job="old copy"}', values: '0x27 1 0x2'}
       - {series: 'fencelock_gateways_with_other_redis{job="other redis"}', values: '1x30'}
       - {series: 'fencelock_redis_not_shared{job="own redis"}', values: '1x30'}
       - {series: 'fencelock_files_not_applied{job="files"}', values: '1x30'}
@@ -206,6 +210,7 @@ tests:
           - {labels: '{alertname="FencelockNotReady", job="unready"}', value: 1}
           - {labels: '{alertname="FencelockDiskHangs", job="hangs for long"}', value: 1}
           - {labels: '{alertname="FencelockTwoClusters", job="two"}', value: 1}
+          - {labels: '{alertname="FencelockTwoClusters", job="old copy"}', value: 1}
           - {labels: '{alertname="FencelockRedisDiffers", job="other redis"}', value: 1}
           - {labels: '{alertname="FencelockRedisNotShared", job="own redis"}', value: 1}
           - {labels: '{alertname="FencelockFilesNotApplied", job="files"}', value: 1}

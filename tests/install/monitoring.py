@@ -37,6 +37,7 @@ class NeedsAnOperator(unittest.TestCase):
         ("NODE_CUT_OFF", "ready", 0, "a node is not ready"),
         ("NODE_LAGS", "node_peer_lagging", 1, "a node lags"),
         ("TWO_CLUSTERS", "node_meets_other_cluster", 1, "two clusters have this name"),
+        ("TWO_CLUSTERS", "node_meets_old_copy", 1, "a node runs from an old copy"),
         ("MIXED_VERSIONS", 'build_info version="next"', 1, "mixed versions"),
         ("DISK_FULL", "node_disk_full", 1, "a disk is full"),
         ("DISK_HANGS", "node_disk_hangs", 1, "a disk hangs"),
