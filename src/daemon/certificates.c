@@ -67,6 +67,8 @@ void fl_certificates_init(struct fl_certificates *c, const struct fl_settings *s
                   .ctx = &c->refused[PEERS]},
         .names = o->peer_names,
         .n_names = o->n_peer_names,
+        .cluster = o->cluster,
+        .node_id = o->node_id,
     };
 }
 

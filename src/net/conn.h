@@ -73,6 +73,8 @@ const char *fl_conn_peer(const struct fl_conn *c); /* address, for logs */
 const char *fl_conn_identity(const struct fl_conn *c);
 /* Whether the peer's certificate is valid for the name: a DNS name, IP address or URI. */
 bool fl_conn_matches_name(const struct fl_conn *c, const char *name);
+/* Whether the subject of the peer's certificate has exactly this common name. */
+bool fl_conn_has_common_name(const struct fl_conn *c, const char *name);
 bool fl_conn_is_open(const struct fl_conn *c);
 /* Whether TCP has ever connected, also if the TLS handshake failed. */
 bool fl_conn_has_connected(const struct fl_conn *c);

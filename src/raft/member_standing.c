@@ -273,7 +273,7 @@ void fl_member_refused(struct fl_member *m, uint64_t now_ms, const struct fl_han
     m->now_ms = now_ms;
     if (answer->verdict == FL_PEER_REMOVED && !believes_removal(m, answer))
         return;
-    /* With TLS, a copy cannot check the certificates of members that it does not know. */
+    /* With TLS, a copy refuses the certificates of members that it does not know. */
     if ((answer->verdict == FL_PEER_UNPROVEN && is_older_directory(m, answer)) ||
         (answer->verdict == FL_PEER_ROLLED_BACK && outranks(m, answer))) {
         report_copy(m, answer);

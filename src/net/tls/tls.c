@@ -755,6 +755,17 @@ bool fl_tls_matches_name(struct fl_tls *tls, const char *name)
     return is_there;
 }
 
+bool fl_tls_has_common_name(struct fl_tls *tls, const char *name)
+{
+    USING_OPENSSL;
+    struct creds *creds = current_creds(tls);
+    const X509 *cert = SSL_CTX_get0_certificate(creds->ctx);
+    bool is_there = cert != NULL && fl_tls_cert_has_common_name(cert, name);
+
+    creds_unref(creds);
+    return is_there;
+}
+
 /* --- Starting a TLS connection --- */
 
 static bool offer_protocol(struct fl_tls_stream *s)
@@ -1127,4 +1138,12 @@ bool fl_tls_stream_matches_name(const struct fl_tls_stream *s, const char *name)
 
     ERR_clear_error();
     return is_there;
+}
+
+bool fl_tls_stream_has_common_name(const struct fl_tls_stream *s, const char *name)
+{
+    USING_OPENSSL;
+    const X509 *cert = SSL_get0_peer_certificate(s->ssl);
+
+    return cert != NULL && fl_tls_cert_has_common_name(cert, name);
 }

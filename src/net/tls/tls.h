@@ -67,6 +67,7 @@ bool fl_tls_approve_files(struct fl_tls *tls);
 bool fl_tls_has_swap_ended(struct fl_tls *tls, uint64_t since_ms, uint64_t now_ms);
 /* Whether our own certificate is valid for the name: a DNS name, IP address or URI. */
 bool fl_tls_matches_name(struct fl_tls *tls, const char *name);
+bool fl_tls_has_common_name(struct fl_tls *tls, const char *name);
 
 /* Whether clients must have a certificate. */
 enum fl_tls_client_cert {
@@ -136,6 +137,7 @@ enum fl_tls_standing fl_tls_stream_recheck(const struct fl_tls_stream *s, char *
 char *fl_tls_stream_identity(const struct fl_tls_stream *s);
 /* Whether the peer's certificate is valid for the name: a DNS name, IP address or URI. */
 bool fl_tls_stream_matches_name(const struct fl_tls_stream *s, const char *name);
+bool fl_tls_stream_has_common_name(const struct fl_tls_stream *s, const char *name);
 
 /* Counts a refused connection, and calls terms->refused. */
 void fl_tls_report_refusal(const struct fl_tls_terms *terms, const char *peer, const char *why);

@@ -155,13 +155,25 @@ bool fl_tls_cert_matches_name(X509 *cert, const char *name)
     return bears_host(cert, name);
 }
 
+bool fl_tls_cert_has_common_name(const X509 *cert, const char *name)
+{
+    struct fl_str common;
+
+    common.data = common_name_text(X509_get_subject_name(cert), &common.len);
+    return fl_str_equal(common, fl_str_from(name));
+}
+
 /* --- Errors --- */
 
-/* "a.example, 10.0.0.1". Omits names that do not fit. */
+/* Room at the end of a list for the number of names that do not fit. */
+#define OMITTED_BYTES 24
+
+/* "a.example, 10.0.0.1", or "a.example and 2 more" if some names do not fit. */
 static void list_names(const X509 *cert, char *out, size_t size)
 {
     GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
     size_t used = 0;
+    unsigned n_omitted = 0;
 
     snprintf(out, size, "no name");
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {

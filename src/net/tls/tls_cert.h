@@ -19,6 +19,8 @@ bool fl_tls_name_is_uri(const char *name);
 /* Whether the certificate is valid for the name: a DNS name (also "*.example"), IP address or URI.
  */
 bool fl_tls_cert_matches_name(X509 *cert, const char *name);
+/* Whether the first common name in the certificate's subject is exactly `name`. */
+bool fl_tls_cert_has_common_name(const X509 *cert, const char *name);
 
 /* Writes why a certificate was rejected, where "it" is the peer. `name` is the expected name, or
  * NULL. */
