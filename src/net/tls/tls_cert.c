@@ -189,11 +189,18 @@ static void list_names(const X509 *cert, char *out, size_t size)
                              ASN1_STRING_get0_data(ip), address, sizeof address);
             len = strlen(address);
         }
-        if (len == 0 || used + len + 3 > size)
+        if (len == 0)
             continue;
-        used += (size_t)snprintf(out + used, size - used, "%s%.*s", used > 0 ? ", " : "", (int)len,
-                                 text);
+        if (used + len + OMITTED_BYTES > size)
+            n_omitted++;
+        else
+            used += (size_t)snprintf(out + used, size - used, "%s%.*s", used > 0 ? ", " : "",
+                                     (int)len, text);
     }
+    if (n_omitted != 0 && used != 0)
+        snprintf(out + used, size - used, " and %u more", n_omitted);
+    else if (n_omitted != 0)
+        snprintf(out, size, "%s too long to show", n_omitted == 1 ? "a name" : "names");
     GENERAL_NAMES_free(names);
 }
 
@@ -224,7 +231,7 @@ void fl_tls_cert_fault(X509_STORE_CTX *ctx, const char *name, char *out, size_t 
     const X509 *cert = X509_STORE_CTX_get_current_cert(ctx);
     const char *whose =
         X509_STORE_CTX_get_error_depth(ctx) == 0 ? "its certificate" : "the CA of its certificate";
-    char text[96];
+    char text[96], names[136];
 
     if (cert == NULL)
         error = X509_V_ERR_UNSPECIFIED;
@@ -239,8 +246,8 @@ void fl_tls_cert_fault(X509_STORE_CTX *ctx, const char *name, char *out, size_t 
         break;
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
-        list_names(cert, text, sizeof text);
-        snprintf(out, size, "its certificate is for %s, not for %s", text, name);
+        list_names(cert, names, sizeof names);
+        snprintf(out, size, "its certificate is for %s, not for %s", names, name);
         break;
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
