@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/value.h"
 #include "cli/cli.h"
+#include "cli/keys/ca_file.h"
 #include "cli/keys/cert.h"
 #include "cli/sync.h"
 
@@ -96,15 +97,39 @@ bool cli_create_ca(const char *dir, char *error)
                                now_s + CA_VALID_S, error);
 }
 
-bool cli_create_certificate(struct certificate *c, int64_t valid_s, char *error)
+static void set_times(struct certificate *c, int64_t valid_s)
 {
     c->from_s = (int64_t)time(NULL) - EARLIER_S;
     c->until_s = (int64_t)time(NULL) + (valid_s != 0 ? valid_s : VALID_S);
-    return certificate_make(c, error) &&
+}
+
+bool cli_check_certificate(struct certificate *c, char *error)
+{
+    set_times(c, 0);
+    return certificate_check(c, error);
+}
+
+bool cli_create_certificate(struct certificate *c, int64_t valid_s, char *error)
+{
+    set_times(c, valid_s);
+    return certificate_make(c, error) && certificate_export_cas(c->dir, error) &&
            (cli_sync_directory(c->dir) || fail_to_write(c->dir, error));
 }
 
-void cli_warn_of_missing_list(const char *dir)
+const char *cli_format_expiry(const struct certificate *c, char out[CLI_EXPIRY_BYTES])
+{
+    time_t expires_s = (time_t)c->expires_s;
+
+    strftime(out, CLI_EXPIRY_BYTES, "%Y-%m-%dT%H:%M:%SZ", gmtime(&expires_s));
+    return out;
+}
+
+const char *cli_explain_expiry(const struct certificate *c)
+{
+    return c->expires_s < c->until_s ? ", when a CA in ca.crt expires" : "";
+}
+
+static void warn_of_missing_list(const char *dir)
 {
     if (certificate_ca_lacks_list(dir))
         cli_error("warning: nodes will refuse this certificate, because %s/ca.crt has revocation "
@@ -134,10 +159,10 @@ static bool ensure_ca(const struct cert_request *request, char *error)
 static void print_created(const struct cert_request *request)
 {
     const char *dir = request->dir, *name = request->certificate.name;
-    char path[PATH_MAX], key[PATH_MAX], ca[PATH_MAX], until[32];
-    time_t until_s = (time_t)request->certificate.until_s;
+    char path[PATH_MAX], key[PATH_MAX], ca[PATH_MAX], until[CLI_EXPIRY_BYTES];
+    const char *cause = cli_explain_expiry(&request->certificate);
 
-    strftime(until, sizeof until, "%Y-%m-%dT%H:%M:%SZ", gmtime(&until_s));
+    cli_format_expiry(&request->certificate, until);
     snprintf(path, sizeof path, "%s/%s.crt", dir, name);
     snprintf(key, sizeof key, "%s/%s.key", dir, name);
     snprintf(ca, sizeof ca, "%s/ca.crt", dir);
@@ -145,11 +170,11 @@ static void print_created(const struct cert_request *request)
         cli_print_json(
             json_pack("{s:s, s:s, s:s, s:s}", "cert", path, "key", key, "ca", ca, "until", until));
     else if (request->certificate.is_renewal)
-        printf("Renewed %s, valid until %s. Its key is unchanged.\n"
+        printf("Renewed %s, valid until %s%s. Its key is unchanged.\n"
                "If you ever revoke it, also revoke its earlier versions, %s.*\n",
-               path, until, path);
+               path, until, cause, path);
     else
-        printf("Created %s and its key, valid until %s\n", path, until);
+        printf("Created %s and its key, valid until %s%s\n", path, until, cause);
 }
 
 static int change_ca(struct cert_request *request)
@@ -167,20 +192,24 @@ static int change_ca(struct cert_request *request)
                                "--renew and --drop-old are separate steps: renew the CA, then all "
                                "certificates, and then drop the old CA");
     if (!ensure_ca(request, error) ||
-        !(request->drops_old_cas ? certificate_drop_old_cas(dir, error)
-                                 : certificate_renew_ca(dir, name_ca(name, sizeof name),
-                                                        now_s - EARLIER_S, now_s + valid_s, error)))
+        !(request->drops_old_cas
+              ? certificate_drop_old_cas(dir, error)
+              : certificate_renew_ca(dir, name_ca(name, sizeof name), now_s - EARLIER_S,
+                                     now_s + valid_s, error)) ||
+        !certificate_export_cas(dir, error))
         return cli_error("%s", error);
     if (!cli_sync_directory(dir))
         return cli_error("cannot write %s: %s", dir, strerror(errno));
     if (request->common->json)
         cli_print_json(json_pack("{s:s}", "dir", dir));
     else if (request->drops_old_cas)
-        printf("Removed the old CA from %s/ca.crt. Copy this file to all nodes and clients.\n",
+        printf("Removed the old CA from %s/ca.crt. Copy this file to all nodes and clients.\n"
+               "Clients that use " CA_FILE_WITHOUT_LISTS " need its new version instead.\n",
                dir);
     else
         printf("Added a new CA to %s/ca.crt. Next steps:\n"
-               "1. Copy this file to all nodes and clients.\n"
+               "1. Copy this file to all nodes and clients, or " CA_FILE_WITHOUT_LISTS
+               " to those that use it.\n"
                "2. Renew all certificates.\n"
                "3. Run fencelock cert ca --drop-old, which also deletes the old CA's key\n",
                dir);
@@ -233,7 +262,11 @@ static int cert(struct cli_common *common, int argc, char **argv)
     if (!ensure_ca(&request, error) || !cli_create_certificate(c, request.valid_s, error))
         return cli_error("%s", error);
     print_created(&request);
-    cli_warn_of_missing_list(c->dir);
+    if (c->lacks_name)
+        cli_error(
+            "warning: the CA forbids the DNS name %s, so that is only the common name%s", c->name,
+            c->n_hosts > 0 ? ". If the certificate has a host name, that is its identity" : "");
+    warn_of_missing_list(c->dir);
     return 0;
 }
 
@@ -255,8 +288,10 @@ const struct cli_command cli_cert = {
             "still revoke them. If ca.crt has revocation lists, the new CA gets an empty one,\n"
             "which is valid for a year.\n"
             "\n"
-            "Existing files are overwritten only by --renew and --drop-old. Nodes and clients\n"
-            "reload changed files automatically.\n"
+            "Each call keeps DIR/ca_only.pem up to date. It has the certificates of ca.crt,\n"
+            "for clients that cannot read revocation lists, such as Java's. Other files are\n"
+            "overwritten only by --renew and --drop-old. Nodes and clients reload changed\n"
+            "files automatically.\n"
             "\n"
             "Options:\n"
             "  --host HOST,...            host names and IP addresses of a node or gateway\n"

@@ -18,11 +18,13 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/value.h"
+#include "cli/keys/ca_file.h"
+#include "cli/keys/chain.h"
 #include "cli/sync.h"
 #include "net/tls/pem.h"
 
 #define SERIAL_BITS  127
-#define NAMES_BYTES  4096
+#define HOST_LEN_MAX 253
 #define CA_BYTES_MAX ((size_t)64 * 1024 * 1024) /* with revocation lists */
 /* As long as the lists that the manual's commands sign. */
 #define LIST_VALID_DAYS 365
@@ -171,8 +173,8 @@ static const char *old_ca_path(const char *dir, unsigned number, const char *suf
     return out;
 }
 
-/* Copies the signing CA to the first free number. `cas` is the text of its certificate's file. The
- * key is copied as text, because it may have a passphrase. */
+/* Copies the signing CA to the first free number. `cas` is the public part of its certificate's
+ * file. The key is copied as text, because it may have a passphrase. */
 static bool keep_old_ca(const char *dir, const char *cas, char *error)
 {
     char path[PATH_MAX], *key;
@@ -224,7 +226,46 @@ static bool remove_old_cas(const char *dir, char *error)
     return is_removed;
 }
 
-/* --- Certificates --- */
+/* --- Certificates. Signing names no digest, so OpenSSL takes the one that fits the key: SHA-256
+ * for RSA and ECDSA, and none for Ed25519. --- */
+
+/* The CA in a directory. */
+struct signer {
+    struct fl_pem file;
+    X509 *cert; /* borrowed: the first of `file` */
+    EVP_PKEY *key;
+    STACK_OF(X509) * chain; /* chain.h */
+};
+
+/* Call signer_deinit() even after a failure. */
+static bool signer_init(struct signer *ca, const char *dir, char *error)
+{
+    char cert_path[PATH_MAX], key_path[PATH_MAX], why[FL_FILE_WHY_BYTES];
+
+    *ca = (struct signer){0};
+    if (!check_readable(path_of(dir, CERTIFICATE_CA, ".crt", cert_path), error) ||
+        !check_readable(path_of(dir, CERTIFICATE_CA, ".key", key_path), error))
+        return false;
+    if (fl_pem_read(cert_path, &ca->file, why) < 0)
+        return fail(error, "%s", why);
+    ca->cert = sk_X509_value(ca->file.certs, 0);
+    ca->key = read_key(key_path);
+    if (ca->cert == NULL || ca->key == NULL)
+        return fail(error, "cannot read the CA: %s is damaged, or has a passphrase",
+                    ca->cert == NULL ? cert_path : key_path);
+    if (X509_check_private_key(ca->cert, ca->key) != 1)
+        return fail(error, "%s does not match the first certificate in %s.crt", key_path,
+                    CERTIFICATE_CA);
+    ca->chain = X509_build_chain(ca->cert, ca->file.certs, NULL, 1, NULL, NULL);
+    return sk_X509_num(ca->chain) > 0 || fail(error, "%s has a damaged certificate", cert_path);
+}
+
+static void signer_deinit(struct signer *ca)
+{
+    sk_X509_pop_free(ca->chain, X509_free);
+    EVP_PKEY_free(ca->key);
+    fl_pem_deinit(&ca->file);
+}
 
 static bool add_extension(X509 *cert, const X509 *issuer, int nid, const char *value)
 {
@@ -286,57 +327,120 @@ static X509 *sign_ca(const char *name, EVP_PKEY *key, int64_t from_s, int64_t un
         add_extension(cert, cert, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&
         add_extension(cert, cert, NID_key_usage, "critical,keyCertSign,cRLSign") &&
         add_extension(cert, cert, NID_subject_key_identifier, "hash") &&
-        X509_sign(cert, key, EVP_sha256()) > 0)
+        X509_sign(cert, key, NULL) > 0)
         return cert;
     X509_free(cert);
     return NULL;
 }
 
-/* "DNS:NAME,IP:10.0.0.1"; false: a host is neither. */
-static bool list_names(const struct certificate *c, char *out, size_t size, char *error)
+static bool is_ip_address(const char *host)
 {
-    size_t used = (size_t)snprintf(out, size, "DNS:%s", c->name);
+    uint8_t address[16];
 
-    for (size_t i = 0; i < c->n_hosts; i++) {
-        int len = (int)strlen(c->hosts[i]);
-        uint8_t address[16];
-        bool is_ip = inet_pton(AF_INET, c->hosts[i], address) == 1 ||
-                     inet_pton(AF_INET6, c->hosts[i], address) == 1;
-
-        if (c->hosts[i][strspn(c->hosts[i], "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
-                                            "0123456789-._*:")] != '\0' ||
-            (!is_ip && strchr(c->hosts[i], ':') != NULL))
-            return fail(error, "\"%s\" is neither a host name nor an IP address", c->hosts[i]);
-        if (len > 1 && c->hosts[i][len - 1] == '.')
-            len--; /* TLS clients look for "a.example." without its last dot */
-        if (used < size)
-            used += (size_t)snprintf(out + used, size - used, ",%s:%.*s", is_ip ? "IP" : "DNS", len,
-                                     c->hosts[i]);
-    }
-    return used < size ? true : fail(error, "too many host names for one certificate");
+    return inet_pton(AF_INET, host, address) == 1 || inet_pton(AF_INET6, host, address) == 1;
 }
 
-static X509 *sign_leaf(const struct certificate *c, EVP_PKEY *key, const char *names, X509 *ca,
-                       EVP_PKEY *ca_key)
+static bool is_host(const char *host)
+{
+    return is_ip_address(host) ||
+           (strlen(host) <= HOST_LEN_MAX + 1 &&
+            host[strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+                              "0123456789-._*")] == '\0');
+}
+
+/* Appends to a list like "DNS:NAME,IP:10.0.0.1". False: the CA forbids the name. */
+static bool add_name(struct fl_buf *names, const struct signer *ca, bool is_ip, const char *host)
+{
+    char name[HOST_LEN_MAX + 8];
+    int len = (int)strlen(host);
+
+    if (len > 1 && host[len - 1] == '.')
+        len--; /* TLS clients look for "a.example." without its last dot */
+    snprintf(name, sizeof name, "%s:%.*s", is_ip ? "IP" : "DNS", len, host);
+    if (chain_forbids(ca->chain, name))
+        return false;
+    fl_buf_printf(names, "%s%s", names->len != 0 ? "," : "", name);
+    return true;
+}
+
+/* Writes that list, followed by a zero byte. */
+static bool list_names(struct certificate *c, const struct signer *ca, struct fl_buf *names,
+                       char *error)
+{
+    c->lacks_name = !add_name(names, ca, false, c->name);
+    for (size_t i = 0; i < c->n_hosts; i++) {
+        if (!is_host(c->hosts[i]))
+            return fail(error, "\"%s\" is neither a host name nor an IP address", c->hosts[i]);
+        if (!add_name(names, ca, is_ip_address(c->hosts[i]), c->hosts[i]))
+            return fail(error,
+                        "the name constraints of the CA in %s forbid %s: use a name or address "
+                        "that they permit, or another CA",
+                        FL_PATH_SHOWN(c->dir), c->hosts[i]);
+    }
+    c->left_out = 0;
+    for (size_t i = 0; i < c->n_optional_hosts; i++)
+        if (!add_name(names, ca, is_ip_address(c->optional_hosts[i]), c->optional_hosts[i]))
+            c->left_out |= 1u << i;
+    fl_buf_put_u8(names, 0);
+    return true;
+}
+
+static X509 *sign_with_names(const struct certificate *c, EVP_PKEY *key, const char *names,
+                             const struct signer *ca)
 {
     X509 *cert = new_certificate(c->name, key, c->from_s, c->until_s);
 
-    if (cert != NULL && X509_set_issuer_name(cert, X509_get_subject_name(ca)) == 1 &&
-        add_extension(cert, ca, NID_basic_constraints, "critical,CA:FALSE") &&
-        add_extension(cert, ca, NID_key_usage, "critical,digitalSignature") &&
-        add_extension(cert, ca, NID_ext_key_usage,
+    if (cert != NULL && X509_set_issuer_name(cert, X509_get_subject_name(ca->cert)) == 1 &&
+        add_extension(cert, ca->cert, NID_basic_constraints, "critical,CA:FALSE") &&
+        add_extension(cert, ca->cert, NID_key_usage, "critical,digitalSignature") &&
+        add_extension(cert, ca->cert, NID_ext_key_usage,
                       c->n_hosts > 0 ? "serverAuth,clientAuth" : "clientAuth") &&
-        add_extension(cert, ca, NID_subject_alt_name, names) &&
-        add_extension(cert, ca, NID_authority_key_identifier, "keyid") &&
-        X509_sign(cert, ca_key, EVP_sha256()) > 0)
+        (names[0] == '\0' || add_extension(cert, ca->cert, NID_subject_alt_name, names)) &&
+        add_extension(cert, ca->cert, NID_authority_key_identifier, "keyid") &&
+        X509_sign(cert, ca->key, NULL) > 0)
         return cert;
     X509_free(cert);
     return NULL;
+}
+
+/* NULL: see `error`. */
+static X509 *sign_leaf(struct certificate *c, EVP_PKEY *key, const struct signer *ca, char *error)
+{
+    struct fl_buf names = FL_BUF_INIT;
+    X509 *cert = NULL;
+
+    if (list_names(c, ca, &names, error)) {
+        cert = key != NULL ? sign_with_names(c, key, (const char *)names.data, ca) : NULL;
+        if (cert == NULL)
+            fail(error, "cannot create the certificate: %s",
+                 ERR_reason_error_string(ERR_peek_last_error()));
+    }
+    fl_buf_deinit(&names);
+    c->expires_s = chain_limit_expiry(ca->chain, c->until_s);
+    return cert;
+}
+
+/* A node is both the server and the client of its peers. `lists` NULL: ignore revocation. */
+static bool check_leaf(const struct certificate *c, X509 *cert, const struct signer *ca,
+                       STACK_OF(X509_CRL) * lists, char *error)
+{
+    bool is_server = (X509_get_extended_key_usage(cert) & XKU_SSL_SERVER) != 0;
+    char why[CHAIN_WHY_BYTES];
+    const char *use;
+
+    if (is_server && !chain_accepts(ca->chain, lists, cert, X509_PURPOSE_SSL_SERVER, why))
+        use = "server";
+    else if (!chain_accepts(ca->chain, lists, cert, X509_PURPOSE_SSL_CLIENT, why))
+        use = "client";
+    else
+        return true;
+    return fail(error, "with the CA in %s, %s would be refused as a TLS %s: %s",
+                FL_PATH_SHOWN(c->dir), c->name, use, why);
 }
 
 /* --- Revocation lists: once the CA file has one, each CA that signs certificates needs one --- */
 
-/* False also if the file cannot be read: a damaged file is a reason to renew the CA. */
+/* False also if the file cannot be read. */
 static bool needs_list(const char *dir, const X509 *ca)
 {
     char path[PATH_MAX], ignored[CERTIFICATE_ERROR_BYTES];
@@ -360,7 +464,7 @@ static bool sign_empty_list(X509_CRL *list, const X509 *ca, EVP_PKEY *key, int64
                      X509_CRL_set_issuer_name(list, X509_get_subject_name(ca)) == 1 &&
                      X509_CRL_set1_lastUpdate(list, X509_get0_notBefore(ca)) == 1 &&
                      X509_CRL_set1_nextUpdate(list, until) == 1 &&
-                     X509_CRL_sign(list, key, EVP_sha256()) > 0;
+                     X509_CRL_sign(list, key, NULL) > 0;
 
     ASN1_TIME_free(until);
     return is_signed;
@@ -384,6 +488,39 @@ static bool append_empty_list(char **text, const X509 *ca, EVP_PKEY *key, int64_
     BIO_free(out);
     X509_CRL_free(list);
     return is_made || fail(error, "cannot sign a revocation list with the new CA");
+}
+
+/* A new version of the CA's file has no private key, so that key must also be in its own file. */
+static bool check_no_key_is_lost(const char *dir, char *error)
+{
+    char cert_path[PATH_MAX], key_path[PATH_MAX];
+    struct fl_pem cas;
+    EVP_PKEY *key;
+    bool is_kept;
+
+    if (!read_cas(path_of(dir, CERTIFICATE_CA, ".crt", cert_path), &cas, error))
+        return false;
+    key = read_key(path_of(dir, CERTIFICATE_CA, ".key", key_path));
+    is_kept = cas.key == NULL || (key != NULL && EVP_PKEY_eq(cas.key, key) == 1);
+    ERR_clear_error();
+    EVP_PKEY_free(key);
+    fl_pem_deinit(&cas);
+    return is_kept || fail(error,
+                           "%s contains a private key that is not in %s: move that key to a file "
+                           "of its own, and repeat the command",
+                           cert_path, key_path);
+}
+
+/* Returns the certificates and lists of the CA's file. The caller frees them. NULL: see `error`. */
+static char *read_public_text(const char *path, char *error)
+{
+    struct ca_file file;
+    char *text = NULL;
+
+    if (ca_file_read(path, &file, error))
+        text = fl_xstrdup((const char *)file.with_lists.data);
+    ca_file_deinit(&file);
+    return text;
 }
 
 /* --- Public functions --- */
@@ -427,12 +564,12 @@ bool certificate_renew_ca(const char *dir, const char *name, int64_t from_s, int
                           char *error)
 {
     char cert_path[PATH_MAX], key_path[PATH_MAX];
-    char *old = read_text(path_of(dir, CERTIFICATE_CA, ".crt", cert_path), error);
+    char *old = read_public_text(path_of(dir, CERTIFICATE_CA, ".crt", cert_path), error);
     EVP_PKEY *key = NULL;
     X509 *cert = NULL;
     bool is_made;
 
-    if (old != NULL)
+    if (old != NULL && check_no_key_is_lost(dir, error))
         cert = new_ca(name, from_s, until_s, &key, error);
     is_made = cert != NULL && keep_old_ca(dir, old, error) &&
               (!needs_list(dir, cert) || append_empty_list(&old, cert, key, from_s, error)) &&
@@ -482,7 +619,8 @@ bool certificate_drop_old_cas(const char *dir, char *error)
     X509 *cert;
     bool is_done;
 
-    if (!read_cas(path_of(dir, CERTIFICATE_CA, ".crt", path), &cas, error))
+    if (!check_no_key_is_lost(dir, error) ||
+        !read_cas(path_of(dir, CERTIFICATE_CA, ".crt", path), &cas, error))
         return false;
     kept = BIO_new(BIO_s_mem());
     cert = kept != NULL ? sk_X509_value(cas.certs, 0) : NULL;
@@ -495,14 +633,39 @@ bool certificate_drop_old_cas(const char *dir, char *error)
     return is_done && sync_directory(dir, error) && remove_old_cas(dir, error);
 }
 
-/* Copies an extension from the old certificate. */
+static bool has_text(const char *path, struct fl_str text)
+{
+    struct fl_buf content = FL_BUF_INIT;
+    char why[FL_FILE_WHY_BYTES];
+    bool is_same = fl_file_read(path, CA_BYTES_MAX, &content, why) >= 0 &&
+                   fl_str_equal(fl_buf_str(&content), text);
+
+    fl_buf_deinit(&content);
+    return is_same;
+}
+
+bool certificate_export_cas(const char *dir, char *error)
+{
+    char path[PATH_MAX];
+    struct ca_file file;
+    bool is_done = ca_file_read(path_of(dir, CERTIFICATE_CA, ".crt", path), &file, error);
+
+    path_of(dir, CA_FILE_WITHOUT_LISTS, "", path);
+    if (is_done && !has_text(path, fl_buf_str(&file.without_lists)))
+        is_done = replace(path, 0644, NULL, NULL, (const char *)file.without_lists.data, error);
+    ca_file_deinit(&file);
+    return is_done;
+}
+
+/* Copies an extension from the old certificate, which may lack it only if the new one does. */
 static bool copy_extension(X509 *cert, const X509 *old, int nid)
 {
     int at = X509_get_ext_by_NID(old, nid, -1), own = X509_get_ext_by_NID(cert, nid, -1);
 
-    if (at < 0 || own < 0)
-        return false;
-    X509_EXTENSION_free(X509_delete_ext(cert, own));
+    if (at < 0)
+        return own < 0;
+    if (own >= 0)
+        X509_EXTENSION_free(X509_delete_ext(cert, own));
     return X509_add_ext(cert, X509_get_ext(old, at), -1) == 1;
 }
 
@@ -540,76 +703,78 @@ static bool keep_earlier_version(const char *cert_path, X509 *old, char *error)
     return write_new(path, 0644, NULL, old, "", error);
 }
 
-static bool renew(const struct certificate *c, const char *cert_path, const char *key_path,
-                  X509 *ca, EVP_PKEY *ca_key, char *error)
+static bool renew(struct certificate *c, const char *cert_path, const char *key_path,
+                  const struct signer *ca, char *error)
 {
-    char names[NAMES_BYTES];
     EVP_PKEY *key;
-    X509 *old, *cert;
-    bool is_made = false;
+    X509 *old, *cert = NULL;
+    bool is_intact, is_made = false;
 
-    if (!list_names(c, names, sizeof names, error) || !check_not_revoked(c->dir, cert_path, error))
+    if (!check_not_revoked(c->dir, cert_path, error) || !check_readable(cert_path, error) ||
+        !check_readable(key_path, error))
         return false;
     key = read_key(key_path);
     old = read_cert(cert_path);
-    cert = key != NULL && old != NULL ? sign_leaf(c, key, names, ca, ca_key) : NULL;
-    if (cert != NULL && (c->n_hosts > 0 || (copy_extension(cert, old, NID_subject_alt_name) &&
-                                            copy_extension(cert, old, NID_ext_key_usage) &&
-                                            X509_sign(cert, ca_key, EVP_sha256()) > 0)))
-        is_made = keep_earlier_version(cert_path, old, error) &&
-                  replace(cert_path, 0644, NULL, cert, "", error);
-    else if (check_readable(cert_path, error) && check_readable(key_path, error))
+    is_intact = key != NULL && old != NULL;
+    if (is_intact)
+        cert = sign_leaf(c, key, ca, error);
+    if (cert != NULL && c->n_hosts == 0) {
+        c->lacks_name = false; /* the names stay as they are */
+        is_intact = copy_extension(cert, old, NID_subject_alt_name) &&
+                    copy_extension(cert, old, NID_ext_key_usage) &&
+                    X509_sign(cert, ca->key, NULL) > 0;
+    }
+    if (!is_intact)
         fail(error,
              "cannot renew %s: the certificate or its key is damaged, or was not created by this "
              "command",
              cert_path);
+    else if (cert != NULL)
+        is_made = check_leaf(c, cert, ca, NULL, error) &&
+                  keep_earlier_version(cert_path, old, error) &&
+                  replace(cert_path, 0644, NULL, cert, "", error);
     X509_free(cert);
     X509_free(old);
     EVP_PKEY_free(key);
     return is_made;
 }
 
-static bool make_new(const struct certificate *c, const char *cert_path, const char *key_path,
-                     X509 *ca, EVP_PKEY *ca_key, char *error)
+static bool make_new(struct certificate *c, const char *cert_path, const char *key_path,
+                     const struct signer *ca, char *error)
 {
-    char names[NAMES_BYTES];
-    EVP_PKEY *key;
-    X509 *cert;
-    bool is_made = false;
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    X509 *cert = sign_leaf(c, key, ca, error);
+    bool is_made = cert != NULL && check_leaf(c, cert, ca, NULL, error) &&
+                   write_pair(key_path, key, cert_path, cert, error);
 
-    if (!list_names(c, names, sizeof names, error))
-        return false;
-    key = EVP_EC_gen("P-256");
-    cert = key != NULL ? sign_leaf(c, key, names, ca, ca_key) : NULL;
-    if (cert == NULL)
-        fail(error, "cannot create the certificate: %s",
-             ERR_reason_error_string(ERR_peek_last_error()));
-    else
-        is_made = write_pair(key_path, key, cert_path, cert, error);
     X509_free(cert);
     EVP_PKEY_free(key);
     return is_made;
 }
 
-bool certificate_make(const struct certificate *c, char *error)
+bool certificate_make(struct certificate *c, char *error)
 {
-    char path[PATH_MAX], cert_path[PATH_MAX], key_path[PATH_MAX];
-    X509 *ca = read_cert(path_of(c->dir, CERTIFICATE_CA, ".crt", path));
-    EVP_PKEY *ca_key = read_key(path_of(c->dir, CERTIFICATE_CA, ".key", path));
+    char cert_path[PATH_MAX], key_path[PATH_MAX];
+    struct signer ca;
     bool is_made;
 
     path_of(c->dir, c->name, ".crt", cert_path);
     path_of(c->dir, c->name, ".key", key_path);
-    if (ca == NULL || ca_key == NULL)
-        is_made = check_readable(
-                      path_of(c->dir, CERTIFICATE_CA, ca == NULL ? ".crt" : ".key", path), error) &&
-                  fail(error, "cannot read the CA: %s is damaged, or has a passphrase", path);
-    else if (X509_check_private_key(ca, ca_key) != 1)
-        is_made = fail(error, "%s/%s.key does not match the first certificate in %s.crt", c->dir,
-                       CERTIFICATE_CA, CERTIFICATE_CA);
-    else
-        is_made = (c->is_renewal ? renew : make_new)(c, cert_path, key_path, ca, ca_key, error);
-    X509_free(ca);
-    EVP_PKEY_free(ca_key);
+    is_made = signer_init(&ca, c->dir, error) &&
+              (c->is_renewal ? renew : make_new)(c, cert_path, key_path, &ca, error);
+    signer_deinit(&ca);
     return is_made;
+}
+
+bool certificate_check(struct certificate *c, char *error)
+{
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    struct signer ca;
+    X509 *cert = signer_init(&ca, c->dir, error) ? sign_leaf(c, key, &ca, error) : NULL;
+    bool works = cert != NULL && check_leaf(c, cert, &ca, ca.file.crls, error);
+
+    X509_free(cert);
+    signer_deinit(&ca);
+    EVP_PKEY_free(key);
+    return works;
 }

@@ -12,11 +12,19 @@
 #define CERTIFICATE_ERROR_BYTES 512
 
 struct certificate {
-    const char *dir, *name;   /* the name is also the first DNS name */
+    /* The name is the common name, and also the first DNS name unless the CA forbids that. */
+    const char *dir, *name;
     const char *const *hosts; /* more DNS names, and IP addresses; none: a client certificate */
     size_t n_hosts;
+    const char *const *optional_hosts; /* like `hosts`, but left out if the CA forbids them */
+    size_t n_optional_hosts;
     int64_t from_s, until_s; /* Unix time */
     bool is_renewal;         /* keeps the key, and without `hosts` the names */
+
+    /* Results of certificate_make(). */
+    int64_t expires_s; /* `until_s`, or earlier if one of its CAs expires first */
+    bool lacks_name;   /* `name` was left out of the DNS names */
+    uint32_t left_out; /* bit i: optional_hosts[i] was left out */
 };
 
 /* False: `error` (CERTIFICATE_ERROR_BYTES) has the error message. Only a renewal replaces a file,
@@ -35,7 +43,12 @@ bool certificate_ca_lacks_list(const char *dir);
 bool certificate_is_old_ca(const char *dir, const char *name);
 /* Keeps only the CA that signs, and deletes the others' keys. */
 bool certificate_drop_old_cas(const char *dir, char *error);
-/* The CA in the same directory signs the certificate. */
-bool certificate_make(const struct certificate *certificate, char *error);
+/* Brings DIR/CA_FILE_WITHOUT_LISTS (ca_file.h) up to date with the CA's file. */
+bool certificate_export_cas(const char *dir, char *error);
+/* The CA in the same directory signs the certificate. It is written only if its chain accepts it.
+ * Revocation lists are not checked, because a missing one can be added later. */
+bool certificate_make(struct certificate *certificate, char *error);
+/* Whether a new certificate would work now, including the revocation lists. Writes nothing. */
+bool certificate_check(struct certificate *certificate, char *error);
 
 #endif

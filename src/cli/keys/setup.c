@@ -250,7 +250,6 @@ static int setup(struct cli_common *common, int argc, char **argv)
         setup_print_json(&o.setup);
     else
         setup_print_steps(&o.setup, has_new_ca);
-    cli_warn_of_missing_list(o.setup.ca_dir);
     return 0;
 }
 
@@ -262,7 +261,8 @@ const struct cli_command cli_setup = {
             "\n"
             "Writes a folder for each node, with all that belongs in its /etc/fencelock, and\n"
             "a client.conf for you. Then it prints the commands that start the cluster. It\n"
-            "connects to no machine, and never overwrites a file.\n"
+            "connects to no machine, and writes nothing if a certificate would not work. The\n"
+            "only file that it overwrites is ca_only.pem (see \"fencelock cert --help\").\n"
             "\n"
             "HOST is the name or IP address at which other machines reach a node. The nodes\n"
             "get the IDs 1, 2, 3 and so on, unless you write ID=HOST.\n"

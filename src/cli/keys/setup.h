@@ -7,6 +7,8 @@
 #include <stddef.h>
 
 #include "base/endpoint.h"
+#include "cli/keys/certificate.h"
+#include "net/peer_tls.h"
 
 #define SETUP_NODES_MAX       16 /* the members of a cluster */
 #define SETUP_NODE_ID_MAX     65535
@@ -19,6 +21,11 @@ struct setup_node {
     unsigned id;
     char host[SETUP_HOST_BYTES]; /* an IPv6 address has no brackets */
     const char *zone;            /* NULL: none */
+
+    /* setup_write() fills these in for a new node. The certificate points to the other two. */
+    struct certificate certificate;
+    char name[FL_PEER_SETUP_NAME_BYTES];
+    const char *hosts[2];
 };
 
 struct setup {
@@ -34,10 +41,11 @@ struct setup {
 
 /* Takes the cluster's name, the shared name and the old nodes from the folders in `dir`. */
 bool setup_read_old_nodes(struct setup *setup);
-/* Writes nothing if one of the files exists. Creates the CA if there is none. */
-bool setup_write(const struct setup *setup);
+/* Writes nothing if one of the files exists, or if a certificate would not work. Creates the CA if
+ * there is none. */
+bool setup_write(struct setup *setup);
 
-/* Whether the newest node's folder has the same ca.crt as `ca_dir`. */
+/* Whether the newest node's folder has the same CAs and revocation lists as `ca_dir`. */
 bool setup_has_ca_of_old_nodes(const struct setup *setup);
 
 void setup_print_steps(const struct setup *setup, bool has_new_ca);

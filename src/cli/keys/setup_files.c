@@ -12,14 +12,15 @@
 #include "base/file.h"
 #include "base/value.h"
 #include "cli/cli.h"
+#include "cli/keys/ca_file.h"
 #include "cli/keys/cert.h"
 #include "cli/keys/setup.h"
 #include "cli/new_files.h"
 #include "net/address.h"
 
-#define FILE_NAME_BYTES (SETUP_NAME_BYTES + 16)
+#define FILE_NAME_BYTES (FL_PEER_SETUP_NAME_BYTES + 8)
 /* The name of a node's certificate, followed by `suffix`. */
-#define CERT_NAME(setup, node, suffix) cert_name(setup, node, suffix, (char[FILE_NAME_BYTES]){0})
+#define CERT_FILE(node, suffix) cert_file(node, suffix, (char[FILE_NAME_BYTES]){0})
 
 const char *setup_address(const char *host, enum fl_port port, char *out)
 {
@@ -34,14 +35,21 @@ const char *setup_node_folder(const struct setup *setup, unsigned id, char *out)
     return out;
 }
 
-/* Clusters that share a CA have the same node IDs, so their certificates need other names. */
-static const char *cert_name(const struct setup *setup, const struct setup_node *node,
-                             const char *suffix, char *out)
+static const char *cert_file(const struct setup_node *node, const char *suffix, char *out)
 {
-    snprintf(out, FILE_NAME_BYTES, "%s-%u%s",
-             strcmp(setup->cluster, SETUP_DEFAULT_CLUSTER) == 0 ? "node" : setup->cluster, node->id,
-             suffix);
+    snprintf(out, FILE_NAME_BYTES, "%s%s", node->name, suffix);
     return out;
+}
+
+/* Call ca_file_deinit() even after an error. */
+static bool read_ca(const char *dir, struct ca_file *ret_ca)
+{
+    char why[FL_FILE_WHY_BYTES];
+
+    if (ca_file_read(CLI_PATH(dir, "ca.crt"), ret_ca, why))
+        return true;
+    cli_error("%s", why);
+    return false;
 }
 
 /* ---- Reading the folders of an earlier run ---- */
@@ -138,16 +146,15 @@ bool setup_read_old_nodes(struct setup *setup)
 
 bool setup_has_ca_of_old_nodes(const struct setup *setup)
 {
-    struct fl_buf ours = FL_BUF_INIT, theirs = FL_BUF_INIT;
+    struct ca_file ours = {0}, theirs = {0};
     char folder[PATH_MAX];
     bool is_same;
 
     setup_node_folder(setup, highest_folder_id(setup->dir), folder);
-    is_same = cli_read_pem_file(CLI_PATH(setup->ca_dir, "ca.crt"), &ours) &&
-              cli_read_pem_file(CLI_PATH(folder, "ca.crt"), &theirs) &&
-              fl_str_equal(fl_buf_str(&ours), fl_buf_str(&theirs));
-    fl_buf_deinit(&ours);
-    fl_buf_deinit(&theirs);
+    is_same = read_ca(setup->ca_dir, &ours) && read_ca(folder, &theirs) &&
+              fl_str_equal(fl_buf_str(&ours.with_lists), fl_buf_str(&theirs.with_lists));
+    ca_file_deinit(&ours);
+    ca_file_deinit(&theirs);
     return is_same;
 }
 
@@ -166,8 +173,8 @@ static bool check_all_unused(const struct setup *setup)
         const struct setup_node *node = &setup->nodes[i];
 
         if (!cli_check_unused(setup_node_folder(setup, node->id, folder), for_folder) ||
-            !cli_check_unused(CLI_PATH(setup->ca_dir, CERT_NAME(setup, node, ".crt")), for_cert) ||
-            !cli_check_unused(CLI_PATH(setup->ca_dir, CERT_NAME(setup, node, ".key")), for_cert))
+            !cli_check_unused(CLI_PATH(setup->ca_dir, CERT_FILE(node, ".crt")), for_cert) ||
+            !cli_check_unused(CLI_PATH(setup->ca_dir, CERT_FILE(node, ".key")), for_cert))
             return false;
     }
     return setup->n_old != 0 ||
@@ -175,28 +182,44 @@ static bool check_all_unused(const struct setup *setup)
             cli_check_unused(CLI_PATH(setup->dir, "ops.secret"), for_folder));
 }
 
-/* The loopback names are for health checks and commands on the node itself. */
-static bool create_certificate(const struct setup *setup, const struct setup_node *node,
-                               char *error)
+/* The cluster works without the loopback names. They are for commands on the node itself. */
+static void describe_certificate(const struct setup *setup, struct setup_node *node)
 {
-    const char *const hosts[] = {node->host, "localhost", "127.0.0.1", setup->shared_name};
-    struct certificate certificate = {
-        .dir = setup->ca_dir,
-        .name = CERT_NAME(setup, node, ""),
-        .hosts = hosts,
-        .n_hosts = FL_ARRAY_LEN(hosts) - (setup->shared_name[0] == '\0'),
-    };
+    static const char *const loopback[] = {"localhost", "127.0.0.1"};
 
-    return cli_create_certificate(&certificate, 0, error);
+    node->hosts[0] = node->host;
+    node->hosts[1] = setup->shared_name;
+    node->certificate = (struct certificate){
+        .dir = setup->ca_dir,
+        .name = fl_peer_tls_setup_name(setup->cluster, node->id, node->name),
+        .hosts = node->hosts,
+        .n_hosts = setup->shared_name[0] != '\0' ? 2 : 1,
+        .optional_hosts = loopback,
+        .n_optional_hosts = FL_ARRAY_LEN(loopback),
+    };
 }
 
-static bool create_certificates(const struct setup *setup)
+/* A CA that we have yet to create forbids nothing. */
+static bool check_certificates(struct setup *setup)
+{
+    char error[CERTIFICATE_ERROR_BYTES];
+
+    for (size_t i = setup->n_old; certificate_has_ca(setup->ca_dir) && i < setup->n_nodes; i++) {
+        if (!cli_check_certificate(&setup->nodes[i].certificate, error)) {
+            cli_error("%s. Nothing was written", error);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool create_certificates(struct setup *setup)
 {
     char error[CERTIFICATE_ERROR_BYTES];
     bool is_done = certificate_has_ca(setup->ca_dir) || cli_create_ca(setup->ca_dir, error);
 
     for (size_t i = setup->n_old; is_done && i < setup->n_nodes; i++)
-        is_done = create_certificate(setup, &setup->nodes[i], error);
+        is_done = cli_create_certificate(&setup->nodes[i].certificate, 0, error);
     if (!is_done)
         cli_error("%s", error);
     return is_done;
@@ -226,7 +249,7 @@ static void put_node_config(struct fl_buf *to, const struct setup *setup,
                   "tls_cert = " SETUP_NODE_DIR "/%s\n"
                   "tls_key = " SETUP_NODE_DIR "/%s\n"
                   "rules = cluster\n",
-                  CERT_NAME(setup, node, ".crt"), CERT_NAME(setup, node, ".key"));
+                  CERT_FILE(node, ".crt"), CERT_FILE(node, ".key"));
 }
 
 static bool copy_from_ca_dir(const struct setup *setup, const char *name, const char *folder,
@@ -240,7 +263,7 @@ static bool copy_from_ca_dir(const struct setup *setup, const char *name, const 
     return is_copied;
 }
 
-static bool write_node(const struct setup *setup, const struct setup_node *node)
+static bool write_node(const struct setup *setup, const struct setup_node *node, struct fl_str ca)
 {
     struct fl_buf config = FL_BUF_INIT;
     char folder[PATH_MAX];
@@ -249,11 +272,26 @@ static bool write_node(const struct setup *setup, const struct setup_node *node)
     put_node_config(&config, setup, node);
     is_written =
         cli_create_folder(setup_node_folder(setup, node->id, folder)) &&
-        copy_from_ca_dir(setup, "ca.crt", folder, CLI_MODE_PUBLIC) &&
-        copy_from_ca_dir(setup, CERT_NAME(setup, node, ".crt"), folder, CLI_MODE_PUBLIC) &&
-        copy_from_ca_dir(setup, CERT_NAME(setup, node, ".key"), folder, CLI_MODE_SECRET) &&
+        cli_create_file(CLI_PATH(folder, "ca.crt"), CLI_MODE_PUBLIC, ca) &&
+        copy_from_ca_dir(setup, CERT_FILE(node, ".crt"), folder, CLI_MODE_PUBLIC) &&
+        copy_from_ca_dir(setup, CERT_FILE(node, ".key"), folder, CLI_MODE_SECRET) &&
         cli_create_file(CLI_PATH(folder, "fencelockd.conf"), CLI_MODE_PUBLIC, fl_buf_str(&config));
     fl_buf_deinit(&config);
+    return is_written;
+}
+
+static bool write_nodes(const struct setup *setup)
+{
+    struct ca_file ca;
+    bool is_written = read_ca(setup->ca_dir, &ca);
+
+    for (size_t i = setup->n_old; is_written && i < setup->n_nodes; i++)
+        is_written = write_node(setup, &setup->nodes[i], fl_buf_str(&ca.with_lists));
+    if (is_written && ca.has_key)
+        cli_error("warning: %s/ca.crt also contains a private key, which the nodes' copies do not. "
+                  "Remove the key from that file before you give it to anybody",
+                  setup->ca_dir);
+    ca_file_deinit(&ca);
     return is_written;
 }
 
@@ -287,14 +325,12 @@ static bool write_operator_files(const struct setup *setup)
     return is_written;
 }
 
-bool setup_write(const struct setup *setup)
+bool setup_write(struct setup *setup)
 {
-    if (!check_all_unused(setup) ||
-        (access(setup->dir, F_OK) != 0 && !cli_create_folder(setup->dir)) ||
-        !create_certificates(setup))
-        return false;
     for (size_t i = setup->n_old; i < setup->n_nodes; i++)
-        if (!write_node(setup, &setup->nodes[i]))
-            return false;
-    return setup->n_old != 0 || write_operator_files(setup);
+        describe_certificate(setup, &setup->nodes[i]);
+    return check_all_unused(setup) && check_certificates(setup) &&
+           (access(setup->dir, F_OK) == 0 || cli_create_folder(setup->dir)) &&
+           create_certificates(setup) && write_nodes(setup) &&
+           (setup->n_old != 0 || write_operator_files(setup));
 }

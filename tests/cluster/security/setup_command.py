@@ -53,7 +53,7 @@ class NewCluster(Case):
             self.assertEqual({path.name for path in (self.dir / f"cluster/node-{i}").iterdir()},
                              {"fencelockd.conf", "ca.crt", f"node-{i}.crt", f"node-{i}.key"})
         self.assertEqual(self.names_in("cluster/node-2/node-2.crt"),
-                         ["node-2", "b.example", "localhost", "127.0.0.1", "locks.example"])
+                         ["node-2", "b.example", "locks.example", "localhost", "127.0.0.1"])
         self.assertIn("endpoints = locks.example:3362\n", (self.dir / "cluster/client.conf").read_text())
 
     def test_the_cli_finds_the_files_of_client_conf_from_any_directory(self):

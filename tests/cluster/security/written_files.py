@@ -11,7 +11,7 @@ from rig import BIN, Bed, Daemon, Dev, call_http, free_address, run, wait_for
 
 # The first pattern that matches counts. All other files and directories are for their owner alone.
 MODES = {"*.crt": 0o644, "*.crt.[0-9]": 0o644, "credentials": 0o644, "audit.log": 0o640,
-         "*.conf": 0o644, "fencelock.env": 0o644,
+         "ca_only.pem": 0o644, "*.conf": 0o644, "fencelock.env": 0o644,
          "cluster/node-*/*.key": 0o640,  # in a private folder, and for the service's group after a copy
          "previous-*": 0o770,  # a pod may return as another user of the same group
          "dev.json": 0o666, "pid": 0o666}  # no secrets, so the umask decides

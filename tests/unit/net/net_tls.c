@@ -26,12 +26,12 @@ static char ca[96], other_ca[96];
 static void make(const char *in, const char *name, int64_t from_s, int64_t until_s)
 {
     static const char *const hosts[] = {"127.0.0.1", "a.example"};
-    const struct certificate certificate = {.dir = in,
-                                            .name = name,
-                                            .hosts = hosts,
-                                            .n_hosts = 2,
-                                            .from_s = time(NULL) + from_s,
-                                            .until_s = time(NULL) + until_s};
+    struct certificate certificate = {.dir = in,
+                                      .name = name,
+                                      .hosts = hosts,
+                                      .n_hosts = 2,
+                                      .from_s = time(NULL) + from_s,
+                                      .until_s = time(NULL) + until_s};
     char why[CERTIFICATE_ERROR_BYTES];
 
     if (!certificate_make(&certificate, why))
