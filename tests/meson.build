@@ -58,6 +58,10 @@ engine_bugs_lib = static_library('engine-bugs', seeded.process(engine_sources, s
     c_args: seeded_args,
     dependencies: [base_dep, raft, bugs_dep])
 engine_bugs_dep = declare_dependency(link_with: engine_bugs_lib, dependencies: [base_dep, raft, bugs_dep])
+transport_bugs_lib = static_library('transport-bugs', seeded.process(src / 'raft' / 'transport.c'),
+    c_args: seeded_args,
+    dependencies: [raft_dep, bugs_dep],
+    build_by_default: false)
 store_bugs_lib = static_library('store-bugs', seeded.process(store_sources),
     c_args: seeded_args,
     dependencies: [base_dep, raft, bugs_dep])
