@@ -4,6 +4,7 @@ kits = custom_target('kits',
     command: [files('../../scripts/embed'), 'kits', '@INPUT@'],
     capture: true)
 cli_lib = static_library('fencelock-cli', kits, files(
+    'ca_file.c',
     'causes.c',
     'common.c',
     'daemon.c',
@@ -24,10 +25,8 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'dev/dev.c',
     'dev/dev_redis.c',
     'dev/test_node.c',
-    'keys/ca_file.c',
     'keys/cert.c',
     'keys/certificate.c',
-    'keys/chain.c',
     'keys/credential.c',
     'keys/setup.c',
     'keys/setup_files.c',

@@ -12,6 +12,7 @@ net_lib = static_library('fencelock-net', files(
     'peer_tls.c',
     'roster.c',
     'system.c',
+    'tls/chain.c',
     'tls/pem.c',
     'tls/recheck.c',
     'tls/revocation.c',

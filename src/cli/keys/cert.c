@@ -7,8 +7,8 @@
 
 #include "base/clock.h"
 #include "base/value.h"
+#include "cli/ca_file.h"
 #include "cli/cli.h"
-#include "cli/keys/ca_file.h"
 #include "cli/keys/cert.h"
 #include "cli/sync.h"
 

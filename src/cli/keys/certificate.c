@@ -18,9 +18,9 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/value.h"
-#include "cli/keys/ca_file.h"
-#include "cli/keys/chain.h"
+#include "cli/ca_file.h"
 #include "cli/sync.h"
+#include "net/tls/chain.h"
 #include "net/tls/pem.h"
 
 #define SERIAL_BITS  127
@@ -234,7 +234,7 @@ struct signer {
     struct fl_pem file;
     X509 *cert; /* borrowed: the first of `file` */
     EVP_PKEY *key;
-    STACK_OF(X509) * chain; /* chain.h */
+    STACK_OF(X509) * chain; /* net/tls/chain.h */
 };
 
 /* Call signer_deinit() even after a failure. */
@@ -357,7 +357,7 @@ static bool add_name(struct fl_buf *names, const struct signer *ca, bool is_ip, 
     if (len > 1 && host[len - 1] == '.')
         len--; /* TLS clients look for "a.example." without its last dot */
     snprintf(name, sizeof name, "%s:%.*s", is_ip ? "IP" : "DNS", len, host);
-    if (chain_forbids(ca->chain, name))
+    if (fl_chain_forbids(ca->chain, name))
         return false;
     fl_buf_printf(names, "%s%s", names->len != 0 ? "," : "", name);
     return true;
@@ -416,7 +416,7 @@ static X509 *sign_leaf(struct certificate *c, EVP_PKEY *key, const struct signer
                  ERR_reason_error_string(ERR_peek_last_error()));
     }
     fl_buf_deinit(&names);
-    c->expires_s = chain_limit_expiry(ca->chain, c->until_s);
+    c->expires_s = fl_chain_limit_expiry(ca->chain, c->until_s);
     return cert;
 }
 
@@ -425,12 +425,12 @@ static bool check_leaf(const struct certificate *c, X509 *cert, const struct sig
                        STACK_OF(X509_CRL) * lists, char *error)
 {
     bool is_server = (X509_get_extended_key_usage(cert) & XKU_SSL_SERVER) != 0;
-    char why[CHAIN_WHY_BYTES];
+    char why[FL_CHAIN_WHY_BYTES];
     const char *use;
 
-    if (is_server && !chain_accepts(ca->chain, lists, cert, X509_PURPOSE_SSL_SERVER, why))
+    if (is_server && !fl_chain_accepts(ca->chain, lists, cert, X509_PURPOSE_SSL_SERVER, why))
         use = "server";
-    else if (!chain_accepts(ca->chain, lists, cert, X509_PURPOSE_SSL_CLIENT, why))
+    else if (!fl_chain_accepts(ca->chain, lists, cert, X509_PURPOSE_SSL_CLIENT, why))
         use = "client";
     else
         return true;

@@ -43,7 +43,7 @@ bool certificate_ca_lacks_list(const char *dir);
 bool certificate_is_old_ca(const char *dir, const char *name);
 /* Keeps only the CA that signs, and deletes the others' keys. */
 bool certificate_drop_old_cas(const char *dir, char *error);
-/* Brings DIR/CA_FILE_WITHOUT_LISTS (ca_file.h) up to date with the CA's file. */
+/* Brings DIR/CA_FILE_WITHOUT_LISTS (cli/ca_file.h) up to date with the CA's file. */
 bool certificate_export_cas(const char *dir, char *error);
 /* The CA in the same directory signs the certificate. It is written only if its chain accepts it.
  * Revocation lists are not checked, because a missing one can be added later. */

@@ -50,9 +50,9 @@ class Case(setup_command.Case):
         """Starts node 1 with its files from `setup`."""
         peer = free_address()
         return self.enterContext(Daemon(
-            "--node-id=1", "--dir=data", "--bootstrap", "--disk-reserve=4M", f"--peer=1={peer}", f"--peer-listen={peer}",
-            "--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--tls-ca=ca.crt", "--tls-cert=node-1.crt",
-            "--tls-key=node-1.key", cwd=self.dir / "cluster/node-1")).await_ready()
+            "--node-id=1", "--dir=data", "--bootstrap", "--disk-reserve=4M", f"--peer=1={peer}",
+            f"--peer-listen={peer}", "--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--tls-ca=ca.crt",
+            "--tls-cert=node-1.crt", "--tls-key=node-1.key", cwd=self.dir / "cluster/node-1")).await_ready()
 
 
 class KeyInTheCaFile(Case):
@@ -65,7 +65,7 @@ class KeyInTheCaFile(Case):
 
     def files_with_key(self):
         line = self.key.splitlines()[1].encode()
-        return {str(path.relative_to(self.dir)) for path, content in self.files().items() if content and line in content}
+        return {str(path.relative_to(self.dir)) for path, data in self.files().items() if data and line in data}
 
     def test_setup_copies_only_certificates_and_lists(self):
         self.assertIn("ca.crt also contains a private key", self.setup("a").stderr)

@@ -1,7 +1,7 @@
 /* What may be handed out of a CA file. Such a file can also contain a private key, so it is never
  * copied as it is. */
-#ifndef FL_CLI_KEYS_CA_FILE_H
-#define FL_CLI_KEYS_CA_FILE_H
+#ifndef FL_CLI_CA_FILE_H
+#define FL_CLI_CA_FILE_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-#include "cli/keys/chain.h"
+#include "net/tls/chain.h"
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -25,7 +25,7 @@ static X509 *new_probe(const char *name)
     return probe;
 }
 
-bool chain_forbids(const STACK_OF(X509) * chain, const char *name)
+bool fl_chain_forbids(const STACK_OF(X509) * chain, const char *name)
 {
     X509 *probe = new_probe(name);
     bool is_forbidden = false;
@@ -69,14 +69,14 @@ static int security_level(void)
 
 /* Only the top of the chain is trusted. Nodes would stop at the first CA that their file has, but
  * other TLS libraries go on to the root. */
-bool chain_accepts(STACK_OF(X509) * chain, STACK_OF(X509_CRL) * lists, X509 *cert, int purpose,
-                   char *why)
+bool fl_chain_accepts(STACK_OF(X509) * chain, STACK_OF(X509_CRL) * lists, X509 *cert, int purpose,
+                      char *why)
 {
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *ctx = X509_STORE_CTX_new();
     bool is_accepted = false;
 
-    snprintf(why, CHAIN_WHY_BYTES, "out of memory");
+    snprintf(why, FL_CHAIN_WHY_BYTES, "out of memory");
     if (store != NULL && ctx != NULL &&
         X509_STORE_add_cert(store, sk_X509_value(chain, sk_X509_num(chain) - 1)) == 1 &&
         X509_STORE_CTX_init(ctx, store, cert, chain) == 1 &&
@@ -90,7 +90,7 @@ bool chain_accepts(STACK_OF(X509) * chain, STACK_OF(X509_CRL) * lists, X509 *cer
         X509_STORE_CTX_set_verify_cb(ctx, verify_one);
         is_accepted = X509_verify_cert(ctx) == 1;
         if (!is_accepted)
-            fl_tls_cert_fault(ctx, NULL, why, CHAIN_WHY_BYTES);
+            fl_tls_cert_fault(ctx, NULL, why, FL_CHAIN_WHY_BYTES);
     }
     X509_STORE_CTX_free(ctx);
     X509_STORE_free(store);
@@ -98,7 +98,7 @@ bool chain_accepts(STACK_OF(X509) * chain, STACK_OF(X509_CRL) * lists, X509 *cer
     return is_accepted;
 }
 
-int64_t chain_limit_expiry(const STACK_OF(X509) * chain, int64_t until_s)
+int64_t fl_chain_limit_expiry(const STACK_OF(X509) * chain, int64_t until_s)
 {
     for (int i = 0; i < sk_X509_num(chain); i++) {
         struct tm end;

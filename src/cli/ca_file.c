@@ -1,4 +1,4 @@
-#include "cli/keys/ca_file.h"
+#include "cli/ca_file.h"
 
 #include <openssl/pem.h>
 #include <stdio.h>
