@@ -6,6 +6,7 @@
 
 #include "base/endpoint.h"
 #include "base/file.h"
+#include "cli/ca_file.h"
 #include "cli/new_files.h"
 
 #define CA_FILE        "ca.crt"
@@ -14,7 +15,8 @@
 #define CONFIG_FILE    "client.conf"
 
 struct contents {
-    struct fl_buf ca, secret, variables, config;
+    struct ca_file ca; /* empty: the folder gets none */
+    struct fl_buf secret, variables, config;
 };
 
 static char *deployed_path(const struct cli_team_folder *folder)
@@ -73,15 +75,15 @@ static bool add_endpoints(struct contents *contents, const struct cli_common *co
 }
 
 /* One PEM file may hold the CA together with the operator's own certificate and key. */
-static bool read_ca(const char *path, struct fl_buf *ret_ca)
+static bool read_ca(const char *path, struct ca_file *ret_ca)
 {
-    if (!cli_read_pem_file(path, ret_ca))
-        return false;
-    if (ret_ca->len != 0 && !fl_str_contains(fl_buf_str(ret_ca), FL_STR("PRIVATE KEY-----")))
+    char why[FL_FILE_WHY_BYTES];
+
+    if (ca_file_read(path, ret_ca, why))
         return true;
     cli_error(
-        "cannot give the team a copy of %s, which %s: set FENCELOCK_CA to a file with only the CA",
-        FL_PATH_SHOWN(path), ret_ca->len == 0 ? "is empty or a pipe" : "has a private key");
+        "cannot give the team a copy of FENCELOCK_CA, which must be a file and not a pipe: %s",
+        why);
     return false;
 }
 
@@ -99,17 +101,24 @@ static bool gather(struct contents *contents, const struct cli_common *common, c
     if (ca != NULL && strcmp(ca, "system") != 0 && !read_ca(ca, &contents->ca))
         return false;
     if (ca != NULL)
-        add_setting(contents, "ca", contents->ca.len != 0 ? CLI_PATH(deployed, CA_FILE) : ca);
+        add_setting(contents, "ca",
+                    contents->ca.with_lists.len != 0 ? CLI_PATH(deployed, CA_FILE) : ca);
     if (ca != NULL && server_name != NULL)
         add_setting(contents, "server_name", server_name);
     add_setting(contents, "credential_file", CLI_PATH(deployed, SECRET_FILE));
     return true;
 }
 
+static bool write_ca(const char *path, const struct ca_file *ca)
+{
+    return cli_create_file(CLI_PATH(path, CA_FILE), CLI_MODE_PUBLIC, fl_buf_str(&ca->with_lists)) &&
+           cli_create_file(CLI_PATH(path, CA_FILE_WITHOUT_LISTS), CLI_MODE_PUBLIC,
+                           fl_buf_str(&ca->without_lists));
+}
+
 static bool write_files(const char *path, const struct contents *contents)
 {
-    return (contents->ca.len == 0 ||
-            cli_create_file(CLI_PATH(path, CA_FILE), CLI_MODE_PUBLIC, fl_buf_str(&contents->ca))) &&
+    return (contents->ca.with_lists.len == 0 || write_ca(path, &contents->ca)) &&
            cli_create_file(CLI_PATH(path, SECRET_FILE), CLI_MODE_SECRET,
                            fl_buf_str(&contents->secret)) &&
            cli_create_file(CLI_PATH(path, VARIABLES_FILE), CLI_MODE_PUBLIC,
@@ -121,7 +130,7 @@ static bool write_files(const char *path, const struct contents *contents)
 bool cli_team_folder_create(const struct cli_team_folder *folder, const struct cli_common *common,
                             const struct cli_secret *secret)
 {
-    struct contents contents = {FL_BUF_INIT, FL_BUF_INIT, FL_BUF_INIT, FL_BUF_INIT};
+    struct contents contents = {0};
     char *deployed = deployed_path(folder);
     bool is_created = cli_check_unused(folder->path, "Give --folder a new path") &&
                       gather(&contents, common, deployed) && cli_create_folder(folder->path);
@@ -131,7 +140,7 @@ bool cli_team_folder_create(const struct cli_team_folder *folder, const struct c
         cli_team_folder_remove(folder);
         is_created = false;
     }
-    fl_buf_deinit(&contents.ca);
+    ca_file_deinit(&contents.ca);
     fl_buf_deinit(&contents.secret);
     fl_buf_deinit(&contents.variables);
     fl_buf_deinit(&contents.config);
@@ -141,7 +150,8 @@ bool cli_team_folder_create(const struct cli_team_folder *folder, const struct c
 
 void cli_team_folder_remove(const struct cli_team_folder *folder)
 {
-    static const char *const names[] = {CA_FILE, SECRET_FILE, VARIABLES_FILE, CONFIG_FILE};
+    static const char *const names[] = {CA_FILE, CA_FILE_WITHOUT_LISTS, SECRET_FILE, VARIABLES_FILE,
+                                        CONFIG_FILE};
 
     for (size_t i = 0; i < FL_ARRAY_LEN(names); i++)
         (void)unlink(CLI_PATH(folder->path, names[i]));

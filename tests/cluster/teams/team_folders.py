@@ -36,7 +36,8 @@ class Folders(unittest.TestCase):
         self.assert_works("app", "billing/1")
         self.assertNotIn((self.dir / "app/secret").read_text().strip(), done.stdout + done.stderr)
         self.assertEqual({path.name: stat.S_IMODE(path.stat().st_mode) for path in self.dir.rglob("*")},
-                         {"app": 0o700, "secret": 0o640, "ca.crt": 0o644, "fencelock.env": 0o644, "client.conf": 0o644})
+                         {"app": 0o700, "secret": 0o640, "ca.crt": 0o644, "ca_only.pem": 0o644, "fencelock.env": 0o644,
+                          "client.conf": 0o644})
         self.assertNotIn("tester", (self.dir / "app/fencelock.env").read_text())
         self.assertNotIn("credential", json.loads(self.team("rotate", "billing", "--folder=next", "--json").stdout))
         self.assert_works("next", "billing/1")
@@ -58,17 +59,21 @@ class Folders(unittest.TestCase):
         self.assertIn("FENCELOCK_CA=system\n", (self.dir / "app/fencelock.env").read_text())
         self.assertFalse((self.dir / "app/ca.crt").exists())
 
-    def test_a_failure_leaves_neither_a_folder_nor_a_team(self):
-        (self.dir / "taken").mkdir()
+    def test_the_folder_gets_no_key_from_the_ca_file(self):
         combined = self.dir / "combined.pem"
         combined.write_text(self.certs.read("ca.crt") + self.certs.read("tester.key"))
+        self.team("add", "careful", "--folder=app", FENCELOCK_CA=str(combined))
+        self.assert_works("app", "careful/1")
+        for name in "ca.crt", "ca_only.pem":
+            self.assertEqual((self.dir / "app" / name).read_text(), self.certs.read("ca.crt"))
+
+    def test_a_failure_leaves_neither_a_folder_nor_a_team(self):
+        (self.dir / "taken").mkdir()
         self.assertIn("taken exists already", self.team("add", "new", "--folder=taken", code=70).stderr)
         self.assertIn("No such file", self.team("add", "new", "--folder=no/such", code=70).stderr)
-        self.assertIn("has a private key",
-                      self.team("add", "new", "--folder=app", code=70, FENCELOCK_CA=str(combined)).stderr)
         self.assertIn("tester", self.team("add", "tester", "--folder=app", code=70).stderr)
         self.team("add", "new", "--folder=app", code=77, FENCELOCK_CERT="", FENCELOCK_KEY="")
-        self.assertEqual(sorted(os.listdir(self.dir)), ["combined.pem", "taken"])
+        self.assertEqual(sorted(os.listdir(self.dir)), ["taken"])
         self.assertNotIn("new", self.bed.tool("access", "show").stdout)
 
     def test_options_that_do_not_fit(self):
