@@ -143,10 +143,11 @@ static bool check_readable(const char *path, char *error)
 static bool replace(const char *path, mode_t mode, EVP_PKEY *key, X509 *cert, const char *rest,
                     char *error)
 {
-    char next[PATH_MAX + 8];
+    char next[PATH_MAX + 32];
     struct stat old;
 
-    snprintf(next, sizeof next, "%s.new", path);
+    snprintf(next, sizeof next, "%s.%ld.new", path,
+             (long)getpid()); /* commands may run in parallel */
     (void)unlink(next);
     if (!write_new(next, mode, key, cert, rest, error))
         return false;
@@ -657,15 +658,16 @@ bool certificate_export_cas(const char *dir, char *error)
     return is_done;
 }
 
-/* Copies an extension from the old certificate, which may lack it only if the new one does. */
+/* Copies an extension from the old certificate, which may lack it only if the new one does, or if
+ * its CA forbade its names. */
 static bool copy_extension(X509 *cert, const X509 *old, int nid)
 {
     int at = X509_get_ext_by_NID(old, nid, -1), own = X509_get_ext_by_NID(cert, nid, -1);
 
-    if (at < 0)
-        return own < 0;
     if (own >= 0)
         X509_EXTENSION_free(X509_delete_ext(cert, own));
+    if (at < 0)
+        return own < 0 || nid == NID_subject_alt_name;
     return X509_add_ext(cert, X509_get_ext(old, at), -1) == 1;
 }
 

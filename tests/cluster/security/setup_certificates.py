@@ -8,7 +8,7 @@ import unittest
 
 from cluster.security import setup_command
 from cluster.security.foreign_ca import make_foreign_ca
-from rig import Daemon, environment, free_address, output, run, tool
+from rig import Daemon, at_once, environment, free_address, output, run, tool
 
 ONE_DOMAIN = "nameConstraints=critical,permitted;DNS:example.com,permitted;IP:10.0.0.0/255.0.0.0"
 
@@ -138,8 +138,9 @@ class Limits(Case):
         self.assertIn("forbid b.test", self.cert("gateway", "--host=b.test", code=70).stderr)
         self.assertEqual(list(self.certs.glob("gateway*")), [])
         self.assertIn("only the common name", self.cert("payments").stderr)
-        self.cert("payments", "--renew")
-        run("openssl", "verify", "-purpose", "sslclient", "-CAfile", "ca.crt", "payments.crt", cwd=self.certs)
+        for renewed in "payments", "ca", "payments":  # the new CA has no constraints
+            self.cert(renewed, "--renew")
+            run("openssl", "verify", "-purpose", "sslclient", "-CAfile", "ca.crt", "payments.crt", cwd=self.certs)
 
     def test_a_ca_whose_certificates_would_be_refused_writes_nothing(self):
         for limit, words in (({"extension": "extendedKeyUsage=serverAuth"}, "TLS client: the CA of its certificate"),
@@ -199,6 +200,12 @@ class FileWithoutLists(Case):
         (self.certs / "ca_only.pem").unlink()  # as in a directory of an earlier release
         self.cert("node-1", "--renew")
         self.assertEqual(self.blocks("certs/ca_only.pem"), ["CERTIFICATE"])
+
+    def test_commands_at_the_same_time_all_write_it(self):
+        self.cert("first")
+        for turn in range(8):
+            (self.certs / "ca_only.pem").unlink()
+            at_once(self.cert, [f"client-{turn}-{i}" for i in range(8)])
 
     def test_the_jdk_reads_it_but_not_the_file_with_lists(self):
         make_foreign_ca(self.certs, "nameConstraints=critical,permitted;DNS:example.com", key="ed25519")
