@@ -196,6 +196,7 @@ class StoredData(unittest.TestCase):
     def assert_closed(self, bed):
         """The stored rules allow anonymous clients much, but there is no document."""
         wait_for(lambda: "access apply" in bed.tool("ls", "--timeout=200ms", code=69).stderr, "the rules")
+        bed.nodes[1].process.await_log("warn n1 gateway: this process admits no client")
         with contextlib.closing(Stub(bed.endpoints(), stored.SECRET)) as payments:
             for stub in bed.lock(1), payments:
                 self.assertEqual(error_of(stub.create_session)[1], "NODE_STARTING")

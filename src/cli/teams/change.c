@@ -10,10 +10,12 @@
 
 int cli_error_without_document(void)
 {
-    return cli_error(
-        "this cluster has no access document yet. If it is open, run \"fencelock access "
-        "import\", which changes nobody's access. Or create the document from a file "
-        "with \"fencelock access apply\"");
+    return cli_error("this cluster has no access document yet. For a new cluster, run \"fencelock "
+                     "init --admin NAME\". "
+                     "For an open one that is in use, run \"fencelock access import\", whose "
+                     "document allows everybody everything. "
+                     "For one with rules from a file, use \"fencelock access show\" and "
+                     "\"fencelock access apply\" (docs/operations/teams.md)");
 }
 
 int cli_read_access(const struct cli_common *common, struct fl_access_info **ret_info)
@@ -136,7 +138,8 @@ int cli_error_keeping_secret(const struct cli_common *common, const struct fl_er
     code = cli_request_error_with_fields(
         common, error, json_pack("{s:s*, s:s}", "credential", text, "secret_id", secret->id));
     cli_error("the change may have taken effect, so keep its secret. It is valid if \"fencelock "
-              "team ls\" shows the ID %s. Otherwise repeat this command",
+              "team ls\" shows the ID %s. Otherwise delete the secret, or empty its file, and "
+              "repeat this command",
               secret->id);
     if (text != NULL && !common->json)
         puts(text);

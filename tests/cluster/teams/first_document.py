@@ -39,6 +39,7 @@ class OpenCluster(Secured):
         next(watch)
         self.reload("rules = cluster")
         self.await_readiness(503)
+        self.bed.nodes[1].process.await_log("remove that setting and reload")
         self.assertIn("remove that setting and reload", self.http(1, "/readyz").body)
         self.assertIn("remove that setting and reload", self.tool("ls", "--timeout=3s", nodes=[1], code=69).stderr)
         for call in (self.stranger.Status, self.stranger.create_session, self.stranger.BeginBackup, lambda: next(watch),
@@ -77,7 +78,8 @@ class Limits(unittest.TestCase):
     def test_the_error_names_the_command_that_allows_a_limit(self):
         bed = self.enterContext(Bed(nodes=1))
         for command in "team limit * holds=1", "team ls", "access show":
-            self.assertIn('run "fencelock access import"', bed.tool(*command.split(), code=70).stderr)
+            self.assertRegex(bed.tool(*command.split(), code=70).stderr,
+                             "new cluster.*init --admin.*open.*access import")
         bed.tool("access", "import")
         bed.tool("team", "limit", "*", "holds=1")
         bed.tool("run", "job", "--", "true")
