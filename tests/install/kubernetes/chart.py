@@ -639,6 +639,15 @@ class Chart(unittest.TestCase):
         self.assertNotIn("WARNING", notes["defaults"])
         self.assertIn("fencelock team add", notes["defaults"])
 
+    def test_only_its_owner_can_read_a_secret_that_the_notes_or_the_page_save(self):
+        text = self.render({}, "NOTES.txt") + (PACKAGING / "../../docs/operations/kubernetes.md").read_text()
+        commands = re.findall(r"(?m)^.*fencelock team (?:add|rotate) .*>.*$", text.replace("\\\n", ""))
+        self.assertEqual(len(commands), 3)
+        for command in commands:
+            with tempfile.TemporaryDirectory() as directory:
+                subprocess.run(["sh", "-ec", f"kubectl() {{ echo secret; }}; {command}"], cwd=directory, umask=0o022, check=True)
+                self.assertEqual([file.stat().st_mode & 0o777 for file in pathlib.Path(directory).iterdir()], [0o600], command)
+
 
 if __name__ == "__main__":
     unittest.main(argv=sys.argv[:1] + sys.argv[3:], verbosity=2)
