@@ -11,13 +11,14 @@
 #define VALID_S        (3650LL * 86400)
 #define FILE_BYTES_MAX 65536
 
-/* The certificate has all names of the Service, and the one that `kubectl exec` uses. */
+/* The certificate has all names of the Service, and those that `kubectl exec` and
+ * `kubectl port-forward` use. */
 static bool create_files(const char *release, const char *namespace, const char *directory,
                          char *error)
 {
     static const char *const domains[] = {"", ".svc", ".svc.cluster.local"};
     char names[FL_ARRAY_LEN(domains)][256];
-    const char *const hosts[] = {names[0], names[1], names[2], "localhost"};
+    const char *const hosts[] = {names[0], names[1], names[2], "localhost", "127.0.0.1"};
     struct certificate certificate = {
         .dir = directory, .name = release, .hosts = hosts, .n_hosts = FL_ARRAY_LEN(hosts)};
 

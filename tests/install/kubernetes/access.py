@@ -9,9 +9,8 @@ import yaml
 
 import procedures
 from control_plane import from_conda
-from procedures import CERTIFICATES, CHART, RELEASES, TRUSTED, Release, from_page, image_of
-from releases import released
-from rig import BIN, DAEMON, PATIENCE, ROOT, ask_http, environment, output, run, tool, wait_for
+from procedures import CERTIFICATES, CHART, TRUSTED, Release, from_page, last_release
+from rig import BIN, DAEMON, PATIENCE, ROOT, Proxy, ask_http, environment, output, run, tool, wait_for
 
 DENIED = 77
 setUpModule = procedures.setUpModule
@@ -109,6 +108,14 @@ class NewRelease(Defaults):
         self.assertEqual([probe("--tls-ca=ca.crt", *of_node), probe("--tls-ca=ca.crt", *of_stranger), probe()],
                          ["serving", "unknown", "unknown"])
         self.assertRegex(self.of_page("team add ops", "chart", "reference"), r"^\S+\n$")
+
+    def test_the_certificate_fits_a_forwarded_port(self):
+        self.upgrade()
+        self.add_team()
+        self.trust_ca()
+        commands = from_page("kubernetes", r"(?s)```sh\nkubectl port-forward service/fencelock 3362 3364 &\n(.*?)```")
+        with Proxy(f"{self.kubelet.nodes()[1].ip}:3362") as forwarder:  # kubectl would need a real kubelet
+            self.shell(commands.replace("127.0.0.1:3362", forwarder.endpoint))
 
     def test_nothing_replaces_the_ca(self):
         self.upgrade()

@@ -507,7 +507,8 @@ class Chart(unittest.TestCase):
         found, *_ = list(self.each())[list(VALUES).index("TLS by cert-manager")]
         page = (PACKAGING / "../../docs/operations/kubernetes.md").read_text()
         self.assertIn("fencelock.default.svc.cluster.local", found["Certificate"]["dnsNames"])
-        self.assertEqual(re.search(r"--host (\S+)", page)[1].split(","), found["Certificate"]["dnsNames"])
+        self.assertEqual(found["Certificate"]["ipAddresses"], ["127.0.0.1"])  # of kubectl port-forward
+        self.assertEqual(re.search(r"--host (\S+)", page)[1].split(","), [*found["Certificate"]["dnsNames"], "127.0.0.1"])
 
     def test_fencelockd_accepts_all_options(self):
         """With the files of the Secrets."""

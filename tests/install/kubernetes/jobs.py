@@ -119,8 +119,8 @@ class WithoutNodes(Release):
                          ({"name": "fl-node-ca"}, {"ca.crt", "ca.key", "tls.crt", "tls.key"}))
         names = run("openssl", "x509", "-noout", "-ext", "subjectAltName", "-checkend", 3649 * 86400,
                     input=secret["stringData"]["tls.crt"]).stdout
-        self.assertEqual(re.findall(r"DNS:([\w.]+)", names),
-                         ["fl", "fl.locks", "fl.locks.svc", "fl.locks.svc.cluster.local", "localhost"])
+        self.assertEqual(re.findall(r"(?:DNS|IP Address):([\w.]+)", names),
+                         ["fl", "fl.locks", "fl.locks.svc", "fl.locks.svc.cluster.local", "localhost", "127.0.0.1"])
         self.assertIn("the Secret fl-node-ca exists, but this Job did not find ca.crt", check(code=FAILED))
         self.assertEqual(self.changes(), [])
         del self.api.objects["secrets/fl-node-ca"]

@@ -17,4 +17,5 @@ spec:
     - {{ include "fencelock.name" $ }}.{{ $.Release.Namespace }}.svc
     - {{ include "fencelock.name" $ }}.{{ $.Release.Namespace }}.svc.cluster.local
     - localhost
+  ipAddresses: [127.0.0.1] # for kubectl port-forward
 {{- end }}
