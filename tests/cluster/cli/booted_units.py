@@ -1,5 +1,6 @@
 """The node's unit and the unit of docs/guide/run.md, on machines that boot a real systemd (machines.py). Each test's
 name is the promise. A unit called `control` lacks the lines under test, and must fail."""
+import hashlib
 import itertools
 import json
 import pathlib
@@ -7,7 +8,8 @@ import re
 import time
 import unittest
 
-from rig import ROOT, wait_for
+from releases import released
+from rig import DAEMON, ROOT, run, wait_for
 from machines import Machine, Site, main
 from systemd import recipe
 
@@ -129,7 +131,7 @@ class PackageUpgrade(Case):
         script = pathlib.Path(ROOT, "debian/fencelockd.postinst").read_text()
         self.node.write("/root/postinst", script.replace("#DEBHELPER#", "systemctl try-restart fencelockd"), 0o755)
         self.start_node()
-        # As the last release would, the process now runs with a file that the new release refuses.
+        # The process keeps running, although its file has become invalid.
         self.node.write(CONFIG, self.config().replace("trusted_network = yes\n", ""))
 
     def drop_in(self, *lines):
@@ -138,19 +140,41 @@ class PackageUpgrade(Case):
     def upgrade(self, code=0):
         """Checks that the service runs afterwards, and was restarted only by a successful upgrade."""
         pid = self.node.show("fencelockd", "MainPID")
-        said = self.node.sh("/root/postinst configure 0.12.0 2>&1", code=code)
+        said = self.node.sh("/root/postinst configure 0.13.0 2>&1", code=code)
         self.token()
         self.assertEqual(self.node.show("fencelockd", "MainPID") == pid, code != 0)
         self.assertEqual(self.node.sh("systemctl list-units --all --no-legend '*-check.service' | grep fencelock; "
                                       "ls /run /run/systemd/system | grep fencelockd-check", code=1), "")
         return said
 
-    def test_an_open_node_keeps_running_until_the_printed_remedy_is_applied(self):
+    def test_an_open_node_keeps_running_until_its_settings_are_corrected(self):
         self.drop_in("SuccessExitStatus=64")
         said = self.upgrade(code=1)
         self.assertRegex(said, "(?s)open to the network without TLS.*fencelock setup.*dpkg --configure -a")
-        self.drop_in(re.search(r"Environment=\S+", said)[0])
+        self.drop_in("Environment=FENCELOCK_TRUSTED_NETWORK=yes")
         self.assertEqual(self.upgrade(), "")
+
+    def test_the_last_release_keeps_running_with_its_files_until_they_are_imported(self):
+        secret = "the-secret-of-the-administrator"
+        program, plain = self.node.root / "usr/bin/fencelockd", self.config()
+        self.node.write("/etc/fencelock/rules", "serial 1\nops all *\n")
+        self.node.write("/etc/fencelock/credentials", f"ops sha256:{hashlib.sha256(secret.encode()).hexdigest()}\n")
+        self.node.write("/etc/fencelock/ops.secret", secret, 0o600)
+        self.node.sh("echo credential_file = /etc/fencelock/ops.secret >>/etc/fencelock/client.conf")
+        self.node.write(CONFIG, plain + "rules = /etc/fencelock/rules\ncredentials = /etc/fencelock/credentials\n")
+        self.drop_in("Environment=FENCELOCK_CLIENT_HOLDS=7")
+        run("install", f"{released.build(released.last())}/bin/fencelockd", program)
+        self.node.sh("systemctl daemon-reload; systemctl restart fencelockd")
+        self.token()
+        run("install", DAEMON, program)  # dpkg unpacks the programs before it runs the script
+
+        self.assertRegex(self.upgrade(code=1), "(?s)fencelockd.conf.*While 0.13.0 still runs.*fencelock access import")
+        self.node.sh("fencelock access import")
+        self.node.write(CONFIG, plain + "rules = cluster\n")
+        self.assertIn("FENCELOCK_CLIENT_HOLDS", self.upgrade(code=1))
+        self.drop_in()
+        self.upgrade()
+        self.assertIn("holds=7", self.node.sh("fencelock access show"))
 
     def test_the_check_has_the_settings_of_each_kind_of_drop_in(self):
         self.node.write("/etc/default/fencelockd", "FENCELOCK_TRUSTED_NETWORK=yes\n", 0o600)
@@ -176,7 +200,7 @@ class PackageUpgrade(Case):
         self.node.sh("test ! -e /root/hook")
 
     def test_a_stopped_service_is_not_checked_and_the_service_can_read_copied_keys(self):
-        self.node.sh("systemctl stop fencelockd; /root/postinst configure 0.12.0")
+        self.node.sh("systemctl stop fencelockd; /root/postinst configure 0.13.0")
         self.assertEqual(self.node.show("fencelockd", "ActiveState"), "inactive")
         self.node.sh("cd /root; fencelock setup host; cp cluster/node-1/* /etc/fencelock; "
                      f"runuser -u fencelock -- fencelockd --config {CONFIG} --check-config")
