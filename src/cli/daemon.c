@@ -104,16 +104,32 @@ int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_
     return run_daemon(first, rest, output, environ);
 }
 
-int cli_daemon_run_without_settings(const char *const *arguments, struct fl_buf *output)
+/* The caller frees the list, but not its strings. */
+static char **environment_without_settings(void)
 {
     size_t n = count_arguments((const char *const *)environ), n_kept = 0;
     char **environment = fl_xcalloc(n + 1, sizeof *environment);
-    int code;
 
     for (size_t i = 0; i < n; i++)
         if (!fl_str_has_prefix(fl_str_from(environ[i]), FL_STR("FENCELOCK_")))
             environment[n_kept++] = environ[i];
-    code = run_daemon(arguments, NULL, output, environment);
+    return environment;
+}
+
+int cli_daemon_run_without_settings(const char *const *arguments, struct fl_buf *output)
+{
+    char **environment = environment_without_settings();
+    int code = run_daemon(arguments, NULL, output, environment);
+
     free(environment);
     return code;
+}
+
+pid_t cli_daemon_start_without_settings(const char *const *arguments, int output)
+{
+    char **environment = environment_without_settings();
+    pid_t child = start_daemon(arguments, NULL, output, environment);
+
+    free(environment);
+    return child;
 }

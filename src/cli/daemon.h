@@ -23,5 +23,7 @@ int cli_daemon_run(const char *const *first, const char *const *rest, struct fl_
 /* Like cli_daemon_run(), but hides the FENCELOCK_ environment variables from fencelockd, which
  * would read them as its own options. */
 int cli_daemon_run_without_settings(const char *const *arguments, struct fl_buf *output);
+/* The same for cli_daemon_start(). */
+pid_t cli_daemon_start_without_settings(const char *const *arguments, int output);
 
 #endif

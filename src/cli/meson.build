@@ -34,6 +34,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'kubernetes/kube_api.c',
     'kubernetes/kube_ca.c',
     'kubernetes/kube_plan.c',
+    'kubernetes/kube_rehearsal.c',
     'kubernetes/kube_release.c',
     'kubernetes/kube_volumes.c',
     'kubernetes/kube_zones.c',

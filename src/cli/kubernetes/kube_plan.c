@@ -785,8 +785,6 @@ struct kube_step kube_plan_emptying(const struct kube_state *s)
 
     if (those(s, would_lose_security) != 0)
         return refuse_less_security(s);
-    if (s->members == KUBE_MEMBERS_HIDDEN) /* the restored cluster will have the same rules */
-        return refuse_without_rights(s);
     if (kube_successor(s) != NULL)
         return await_successor(s, kube_successor(s));
     if (those(s, is_stranded) != 0)

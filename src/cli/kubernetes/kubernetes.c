@@ -16,6 +16,7 @@
 #include "cli/cluster/backup_series.h"
 #include "cli/daemon.h"
 #include "cli/kubernetes/kube_ca.h"
+#include "cli/kubernetes/kube_rehearsal.h"
 #include "cli/kubernetes/kube_volumes.h"
 #include "cli/kubernetes/kube_zones.h"
 #include "core/types.h"
@@ -35,7 +36,7 @@ struct job {
     uint32_t wait_ms;
     const char *volume_size, *backup_size, *storage_class;
     const char *restore_cluster, *restore_from;
-    const char *restore_options[RESTORE_OPTIONS_MAX];
+    const char *restore_options[RESTORE_OPTIONS_MAX + 1]; /* The list ends with NULL. */
     unsigned n_restore_options;
     /* The identity in the nodes' certificate, which is the first administrator. */
     char admin[FL_IDENTITY_MAX + 1];
@@ -424,16 +425,21 @@ static int restore_file(struct job *job, const char *file)
            is_resumed(job) ? "continuing a restore that was interrupted; the backup is"
                            : "restoring",
            file);
-    if (ip == NULL)
-        return cli_error("POD_IP is not set");
+    if (ip == NULL || directory == NULL)
+        return cli_error("POD_IP or FENCELOCK_DIR is not set");
     own = own_node_at(ip);
-    if (directory != NULL) /* an emptyDir, which is in memory on a machine without a disk */
-        cli_mark_temporary(directory);
+    cli_mark_temporary(directory); /* an emptyDir, which is in memory on a machine without a disk */
     if (!run_restore(job, file, &own, true))
         return cli_error(
             "refused: the restore would fail for the reason above. Correct restore.file, or put "
             "the options that the restore needs into restore.options; no node was stopped");
-    code = empty_old_cluster(job);
+    code = kube_rehearse_restore(&(struct kube_rehearsal){.backup = file,
+                                                          .restore_options = job->restore_options,
+                                                          .node_options = r->node_options,
+                                                          .directory = directory,
+                                                          .wait_ms = job->wait_ms});
+    if (code == 0)
+        code = empty_old_cluster(job);
     if (code != 0)
         return code;
     return kube_successor(&r->state) != NULL ? follow(job, kube_plan_after)

@@ -320,6 +320,11 @@ class WithNodes(Release):
         self.assertEqual(self.changes(), [])
 
         restore += "--restore-option=--leases-ended", "--restore-option=--old-ttl=10s"
+        (self.dir / "access").write_text("serial 1\nops all *\nanonymous acquire,read *\n")
+        self.assertRegex(self.job("apply", *restore, f"--restore-option=--access={self.dir}/access", code=FAILED),
+                         "would not let this Job add the nodes.*no node was stopped")
+        self.assertEqual(self.changes(), [])
+
         printed = self.assert_applied(*restore)
         self.assertIn(f"restoring {newest}", printed)
         self.assertRegex(printed, "removing the temporary node|remove node 6")

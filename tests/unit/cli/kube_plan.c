@@ -664,12 +664,12 @@ TEST(tls_is_turned_on_only_with_a_certificate_that_the_values_name)
     expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(1) | KUBE_BIT(2) | KUBE_BIT(3));
 }
 
-TEST(no_restore_begins_without_the_right_to_add_nodes)
+TEST(a_restore_needs_no_right_in_the_cluster_that_it_replaces)
 {
     struct kube_state s = healthy(3);
 
     s.members = KUBE_MEMBERS_HIDDEN;
-    expect(kube_plan_emptying(&s), KUBE_REFUSE, 0);
+    expect(kube_plan_emptying(&s), KUBE_SET_ASIDE, KUBE_BIT(1) | KUBE_BIT(2) | KUBE_BIT(3));
 }
 
 TEST(no_restore_begins_while_an_old_node_may_run)
