@@ -78,13 +78,12 @@ tls:
   issuer: {} # of cert-manager: {name: NAME, kind: Issuer}
 
 # "cluster": the cluster stores its teams, and the nodes' certificate is the first administrator.
-# That is the default, except with accessSecret, or with trusted_network, a rules file or
-# "tls_client_certs: require" in config.
+# That is the default, except with trusted_network or "tls_client_certs: require" in config.
 access: ""
-# For a cluster without an access document: a Secret with the files "rules" and "credentials".
+# A Secret with the files for adminKey and serviceMonitor. Needs "access: cluster".
 accessSecret: ""
-# A file in that Secret with a credential that has the right "admin", for the chart's Jobs. Without
-# it, they use the certificate of the nodes.
+# A file in that Secret with the secret of a team that has the right "admin", for the chart's Jobs.
+# Without it, they use the certificate of the nodes.
 adminKey: ""
 
 # A Secret with the passwords for config.redis, and the keys that have them.

@@ -10,7 +10,8 @@
 /* With at least this many zones, evenly spread nodes survive the loss of one zone. */
 #define ZONES_ENOUGH 3
 
-#define UNCHANGED "; no working node was stopped"
+#define UNCHANGED   "; no working node was stopped"
+#define IMPORT_STEP "run \"fencelock access import\" in a pod while 0.13.0 still runs"
 
 static const struct kube_step done = {.action = KUBE_DONE};
 
@@ -110,17 +111,25 @@ static bool serves_with_other_secret(const struct kube_state *s, const struct ku
 
 static bool would_lose_security(const struct kube_state *s, const struct kube_pod *pod)
 {
-    /* The operator must be able to undo a `rules = cluster` that has locked everybody out. */
+    /* The operator must be able to undo a `rules = cluster` that has locked everybody out. With
+     * 0.13.0, such a pod is ready. */
     bool has_rules = pod->has_rules && !(pod->needs_document && s->document == KUBE_NO_DOCUMENT);
 
     return pod->phase == KUBE_READY &&
-           ((pod->has_tls && !s->wants_tls) || (has_rules && !s->wants_rules));
+           ((pod->has_tls && !s->wants_tls) || (has_rules && !s->wants_document));
 }
 
 static bool runs_without_document(const struct kube_state *s, const struct kube_pod *pod)
 {
     (void)s;
     return pod->phase != KUBE_ABSENT && !pod->needs_document;
+}
+
+/* Returns whether the node takes part in the cluster, but admits no client (KP14). */
+static bool awaits_document(const struct kube_state *s, const struct kube_pod *pod)
+{
+    return pod->has_leader && pod->needs_document && s->document != KUBE_HAS_DOCUMENT &&
+           can_restart(pod);
 }
 
 static bool has_leader(const struct kube_state *s, const struct kube_pod *pod)
@@ -307,9 +316,10 @@ static struct kube_step refuse_less_security(const struct kube_state *s)
 {
     if (s->wants_tls || !s->pods[highest(those(s, would_lose_security))].has_tls)
         return step_of(KUBE_REFUSE, 0,
-                       "this change removes accessSecret or \"access: cluster\", but the cluster's "
-                       "access rules would still apply. Did you forget to pass your Helm values? "
-                       "If the cluster has an access document, set \"access: cluster\"" UNCHANGED);
+                       "this change turns off the nodes' access rules, but the cluster's stored "
+                       "rules would still apply. Did you forget to pass your Helm values? If the "
+                       "cluster has an access document, set \"access: cluster\". If its rules are "
+                       "files, first " IMPORT_STEP UNCHANGED);
     return step_of(
         KUBE_REFUSE, 0,
         "this change turns off TLS, which would cause an outage. Did you forget to pass your Helm "
@@ -376,8 +386,9 @@ static struct kube_step refuse_without_document(const struct kube_state *s)
 {
     return step_of(KUBE_REFUSE, 0,
                    "\"access: cluster\", which is the default, would lock out the clients of "
-                   "cluster %s, in which no access document was found. Keep your accessSecret, or "
-                   "else set config.trusted_network to true, until you have followed \"Secure the "
+                   "cluster %s, in which no access document was found. If it has files with rules "
+                   "or credentials, or limits for clients, " IMPORT_STEP ". Otherwise set "
+                   "config.trusted_network to true, until you have followed \"Secure the "
                    "cluster\" on the Kubernetes page of the manual" UNCHANGED,
                    s->cluster_id);
 }
@@ -551,14 +562,14 @@ struct kube_step kube_plan_identifying(const struct kube_state *s)
 }
 
 /* Returns whether the disruption budget is used up by pods that only this Job can make ready: new
- * nodes, or several impaired voters (KP7). An eviction would then wait for ever. Bypassing the
- * budget is safe, because no drain can stop a voter either. */
+ * nodes, or several voters that are impaired (KP7) or wait for a document (KP14). An eviction would
+ * then wait for ever. Bypassing the budget is safe, because no drain can stop a voter either. */
 static bool budget_is_spent(const struct kube_state *s, unsigned node)
 {
-    unsigned impaired = those(s, is_impaired) & ~those(s, is_ready);
+    unsigned unready = (those(s, is_impaired) | those(s, awaits_document)) & ~those(s, is_ready);
 
     return those(s, is_unready_outsider) != 0 ||
-           ((impaired & KUBE_BIT(node)) != 0 && count(impaired) > 1);
+           ((unready & KUBE_BIT(node)) != 0 && count(unready) > 1);
 }
 
 /* Chooses which of the `outdated` nodes restarts next. The nodes that the cluster needs least go
@@ -581,6 +592,8 @@ static struct kube_step restart_next(const struct kube_state *s, unsigned outdat
     /* KP7: impaired nodes do not wait for each other, because the change may repair them. */
     if ((impaired & KUBE_BIT(node)) != 0 && !is_needed_for_releases(s, node))
         down &= ~impaired;
+    if (awaits_document(s, &s->pods[node]))
+        down &= ~those(s, awaits_document);
     if (those(s, is_stranded) != 0)
         return refuse_beside_stranded(highest(those(s, is_stranded)));
     down = (down | those(s, needs_machine)) & ~KUBE_BIT(node);
@@ -635,6 +648,11 @@ static struct kube_step form_cluster(const struct kube_state *s)
 {
     unsigned zones = 0, crowded = 0, most = 0, fewest = s->nodes;
 
+    if (s->wants_document && !s->wants_tls)
+        return step_of(KUBE_REFUSE, 0,
+                       "a new cluster with \"access: cluster\" needs TLS, because the nodes' "
+                       "certificate is its first administrator. Set tls, or remove "
+                       "config.trusted_network");
     for (unsigned i = 1; i <= s->nodes; i++) {
         unsigned nodes = those_in_zone_of(s, i);
 

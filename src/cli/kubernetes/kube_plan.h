@@ -25,7 +25,9 @@
  * KP12 The chart creates an access document only for a cluster that it has formed for one. Any
  *      other cluster gets `rules = cluster` only once it has a document.
  * KP13 Only a new release gets the chart's own CA, and nothing replaces that CA. Serving nodes
- *      switch between its Secret and another only if they accept the new Secret's certificate. */
+ *      switch between its Secret and another only if they accept the new Secret's certificate.
+ * KP14 A node that waits for the first access document votes, but is not ready. Such nodes restart
+ *      one at a time, and do not wait for each other to become ready. */
 #ifndef FL_CLI_KUBERNETES_KUBE_PLAN_H
 #define FL_CLI_KUBERNETES_KUBE_PLAN_H
 
@@ -65,7 +67,8 @@ struct kube_pod {
     enum { KUBE_CURRENT, KUBE_OTHER_PEERS, KUBE_OUTDATED } revision;
     enum { KUBE_SILENT, KUBE_EMPTY, KUBE_HAS_DATA } directory;
     enum kube_role role;
-    bool has_tls, has_rules;
+    bool has_tls;
+    bool has_rules;      /* The node has the option `rules`, which in 0.13.0 may name a file. */
     bool has_own_ca;     /* The pod mounts the Secret that the chart creates. */
     bool needs_document; /* The node runs with `rules = cluster`. */
     bool has_leader;     /* The node reports on its peer port that it has a leader. */
@@ -86,7 +89,7 @@ enum kube_unused_zone { KUBE_UNUSED_ZONE_UNKNOWN, KUBE_UNUSED_ZONE_NONE, KUBE_UN
 struct kube_state {
     /* The settings that the Helm change asks for. */
     unsigned nodes;
-    bool wants_tls, wants_rules, wants_document;
+    bool wants_tls, wants_document;
     /* The values name no certificate, so the nodes use the Secret that the chart creates. */
     bool wants_own_ca;
     /* A TLS file is missing from the Secret that the change asks for. */

@@ -67,7 +67,7 @@ static void find_missing_file(struct kube_release *r)
 
         s->is_certificate_missing |= is_tls && missing != NULL;
         s->missing_file = is_tls && (r->is_certificate_issued || s->wants_own_ca) ? NULL : missing;
-        s->missing_value = is_tls ? "tls.secret" : is_redis ? "redisSecret" : "accessSecret";
+        s->missing_value = is_tls ? "tls.secret" : is_redis ? "redisSecret" : "config";
         if (s->missing_file != NULL)
             return;
     }
@@ -525,7 +525,6 @@ bool kube_release_read(struct kube_release *r)
     *s = (struct kube_state){
         .nodes = s->nodes,
         .wants_tls = wants_option(r, TLS_OPTION),
-        .wants_rules = wants_option(r, RULES_OPTION),
         .wants_document = wants_option(r, DOCUMENT_OPTION),
         .wants_own_ca = r->own_ca_directory != NULL,
         .is_restoring = s->is_restoring,

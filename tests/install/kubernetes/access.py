@@ -1,9 +1,9 @@
 """The chart's CA and the access document, on the control plane of procedures.py."""
+import hashlib
 import os
 import re
 import shlex
 import ssl
-import subprocess
 
 import yaml
 
@@ -22,12 +22,6 @@ class Defaults(Release):
     def setUp(self):
         super().setUp()
         del self.values["config"]
-
-    def in_pod(self, *arguments, **more):
-        try:
-            return self.kubelet.nodes()[1].execute("/usr/bin/fencelock", *arguments, stderr=subprocess.PIPE, **more)
-        except subprocess.CalledProcessError as failure:
-            self.fail(f"{arguments}: {failure.stdout}{failure.stderr}")
 
     def of_page(self, start, page="kubernetes", folder="operations"):
         """Runs the command of the page that begins so."""
@@ -247,42 +241,116 @@ class NewRelease(Defaults):
         self.assertEqual(self.exit_code(), 0)
 
 
+class RestoredAccess(Defaults):
+    """The Job needs the right "admin" in the restored cluster, and finds that out before it empties a node."""
+
+    def setUp(self):
+        super().setUp()
+        self.upgrade(backup={"schedule": "@yearly"})
+        self.connect()
+        (self.dir / "ops").write_text(self.in_pod("team", "add", "ops", "--admin"))
+        self.back_up()
+        self.hold()
+
+    def restore(self, document, code=0, **changes):
+        options = ["--leases-ended", "--old-ttl=10s", f"--access={document}"]
+        return self.upgrade(restore={"cluster": self.record()["cluster"], "options": options}, code=code, **changes)
+
+    def test_no_secrets_is_refused_until_admin_key_is_removed(self):
+        self.kubectl("create", "secret", "generic", "access", "--from-file=ops", cwd=self.dir)
+        key = {"access": "cluster", "accessSecret": "access", "adminKey": "ops"}
+        said = self.change(lambda: self.restore("no-secrets", code=1, **key))
+        self.assertRegex(said, "unknown credential.*Remove adminKey.*no node was stopped")
+        self.restore("no-secrets")
+        self.assertEqual(self.holder.wait(PATIENCE), 76)
+        self.assertIn("ops all *", " ".join(self.in_pod("access", "show").split()))
+
+    def test_a_document_without_the_job_as_administrator_is_refused(self):
+        documents = {"absent": "ops all *\n", "reader": "ops all *\nfencelock read *\n"}
+        self.kubectl("create", "configmap", "restored-access", *(f"--from-literal={name}=serial 9\n{text}"
+                                                                 for name, text in documents.items()))
+        jobs = yaml.safe_load(from_page("chart", r"(?s)```yaml\n(jobs:.*?)```", "reference"))["jobs"]
+        for name in documents:
+            said = self.change(lambda name=name: self.restore(f"/restored/{name}", code=1, jobs=jobs))
+            self.assertRegex(said, "would not let this Job add the nodes.*nodes' certificate.*no node was stopped")
+
+
 class ExistingRelease(Defaults):
-    def install_last(self):
-        self.last = {"chart": f"{released.source(RELEASES[-1])}/{CHART}", "image": image_of(RELEASES[-1])}
-        self.upgrade(**self.last)
+    def install_last(self, **values):
+        self.upgrade(**last_release(), **values)
         self.hold()
         self.values["image"] = "fencelock:new"
 
-    def test_an_open_release_upgrades_and_rolls_back_as_trusted(self):
-        self.install_last()
-        self.refuse("turns on TLS by default.*set config.trusted_network")
+    def create_files(self):
+        """The Secret "access" of a release without a document."""
+        for name in "payments", "ops":
+            secret = f"the-secret-of-the-team-{name}"
+            (self.dir / name).write_text(secret)
+            with open(self.dir / "credentials", "a") as file:
+                print(name, f"sha256:{hashlib.sha256(secret.encode()).hexdigest()}", file=file)
+        (self.dir / "rules").write_text("serial 1\nfencelock all *\nops all *\npayments acquire,read *\n")
+        self.kubectl("create", "secret", "generic", "access", "--from-file=rules,credentials,ops", cwd=self.dir)
+        self.client["CREDENTIAL_FILE"] = self.dir / "payments"
+
+    def test_an_open_release_upgrades_and_rolls_back(self):
+        self.install_last(config=TRUSTED)
+        self.refuse("turns on TLS by default.*set config.trusted_network", config={})
         self.assertIsNone(self.secret())
-        self.change(lambda: self.upgrade(config=TRUSTED), restarts=(1, 2, 3))
-        self.change(lambda: self.upgrade(**self.last, config={}), restarts=(1, 2, 3))
+        self.change(self.upgrade, restarts=(1, 2, 3))
+        self.change(lambda: self.upgrade(**last_release()), restarts=(1, 2, 3))
         self.holder.communicate()
         self.uninstall()
-        self.assertIn("If the cluster ran without TLS", self.upgrade(image="fencelock:new", code=1))
+        self.assertIn("If the cluster ran without TLS", self.upgrade(image="fencelock:new", config={}, code=1))
         self.assertEqual((self.secret(), self.kubectl("get", "statefulset", "-o", "name")), (None, ""))
 
-    def test_a_secured_release_needs_no_step_and_can_import(self):
-        self.secure()
-        self.install_last()
-        self.change(self.upgrade, restarts=(1, 2, 3))
-        self.refuse("would lock out the clients.*Secure the cluster", access="cluster", accessSecret="")
+    def test_a_release_with_files_upgrades_only_after_the_import(self):
+        self.create_files()
+        self.create_certificate()
+        self.use_tls()
+        self.install_last(tls={"secret": "tls"}, accessSecret="access", config={"client_holds": 7})
+        self.refuse("no longer read the rules and credentials in accessSecret, config.client_holds.*access import")
+        for mistake in {"accessSecret": ""}, {"access": "cluster"}:
+            self.refuse("would lock out the clients.*access import", config={}, **mistake)
+        self.refuse("turns off the nodes' access rules.*access import", accessSecret="", config=TRUSTED)
         self.of_page("access import")
-        self.change(lambda: self.upgrade(access="cluster", accessSecret=""), restarts=(1, 2, 3))
+        self.refuse("FENCELOCK_CLIENT_HOLDS.*access import", access="cluster", config={},
+                    extraEnv=[{"name": "FENCELOCK_CLIENT_HOLDS", "value": "7"}])
+        self.change(lambda: self.upgrade(access="cluster", accessSecret="", config={}), restarts=(1, 2, 3))
         self.assertNotIn("warning", self.in_pod("status", "--check").lower())
+        self.assertIn("holds=7", self.in_pod("access", "show"))
+        self.assertEqual((self.exit_code(), self.exit_code(CREDENTIAL_FILE=None)), (0, DENIED))
         self.assertIsNone(self.secret())
 
-    def test_a_release_with_only_tls_is_secured_by_the_page(self):
-        self.create_secrets()
-        del self.client["CREDENTIAL_FILE"]
+    def test_a_release_with_files_but_without_tls_upgrades_and_then_gets_tls(self):
+        self.create_files()
+        self.install_last(accessSecret="access", nodes=5, config=TRUSTED)
+        self.assertEqual(self.attempt("access", "import", CREDENTIAL_FILE=self.dir / "ops"), 0)
+        self.refuse("cannot add or remove nodes: authentication required.*adminKey", access="cluster", nodes=3)
+        self.change(lambda: self.upgrade(access="cluster", nodes=3, adminKey="ops"), restarts=(1, 2, 3), fewest=2)
+        self.change(lambda: self.upgrade(image="fencelock:newer", adminKey=""), restarts=(1, 2, 3))
+        self.create_certificate()
+        tool("cert", "other", "--host", "other", cwd=self.dir)
+        self.create_tls_secret("misnamed", "other")
+        self.refuse("certificate lacks the name .*fencelock", tls={"secret": "misnamed"})
+        self.holder.communicate()
+        token = self.token
+        self.upgrade(tls={"secret": "tls"})
         self.use_tls()
-        self.values["tls"] = {"secret": "tls"}
-        self.install_last()
-        self.refuse("would lock out the clients.*set config.trusted_network")
-        self.change(lambda: self.upgrade(config=TRUSTED), restarts=(1, 2, 3))
+        self.assertGreater(self.hold(), token)
+
+
+class WithoutDocument(Defaults):
+    """An open release with TLS."""
+
+    def setUp(self):
+        super().setUp()
+        self.create_certificate()
+        self.use_tls()
+        self.upgrade(tls={"secret": "tls"}, config=TRUSTED)
+
+    def test_it_is_secured_by_the_page(self):
+        self.hold()
+        self.refuse("would lock out the clients.*config.trusted_network", config={})
         self.of_page("access import")
         self.of_page("team add fencelock")
         self.add_team()
@@ -292,6 +360,20 @@ class ExistingRelease(Defaults):
         self.in_pod("access", "apply", "-", input=document)
         self.upgrade(access="cluster", config={})
         self.assertEqual((self.exit_code(), self.exit_code(CREDENTIAL_FILE=None)), (0, DENIED))
+
+    def test_the_jobs_repair_pods_that_wait_for_a_document(self):
+        """As after Kustomize has applied the default manifests, and Kubernetes has replaced all pods."""
+        self.helm("upgrade", "fencelock", f"{ROOT}/{CHART}", "--reuse-values", "--no-hooks", "--set", "access=cluster")
+        self.kubectl("wait", "statefulset/fencelock", "--for=jsonpath={.status.observedGeneration}=2")
+        self.delete_pods(1, 2, 3)
+        wait_for(lambda: len(self.kubelet.nodes()) == 3 and all(
+            re.search("following leader|became leader", pod.log.read_text()) for pod in self.kubelet.nodes().values()),
+            "a leader")
+        self.assertIn("would lock out the clients", self.upgrade(access="cluster", code=1))
+        self.assertFalse(self.kubelet.ready_nodes())
+        self.kubelet.fewest_nodes = 3
+        self.upgrade()
+        self.assertEqual((self.kubelet.fewest_nodes, self.exit_code()), (2, 0))
 
 
 if __name__ == "__main__":

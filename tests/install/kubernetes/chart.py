@@ -30,8 +30,8 @@ VALUES = {
     "ServiceMonitor": {"serviceMonitor": True},
     "access document": {"tls": {"secret": "certificates"}, "access": "cluster", "serviceMonitor": True},
     "restore": {"backup": {"claim": "mine"}, "restore": {"cluster": "0123456789abcdef", "options": ["--old-ttl=5m"]}},
-    "everything": {"tls": {"secret": "certificates"}, "accessSecret": "access", "serviceMonitor": True,
-                   "adminKey": "ops", "backup": {"schedule": "0 */6 * * *"},
+    "everything": {"tls": {"secret": "certificates"}, "access": "cluster", "accessSecret": "access",
+                   "serviceMonitor": True, "adminKey": "ops", "backup": {"schedule": "0 */6 * * *"},
                    "config": {"snapshot_bytes": 67108864, "log_format": "json", "prefix_holds": "a=1,b=2"}},
 }
 PLATFORM = {
@@ -208,7 +208,7 @@ class Chart(unittest.TestCase):
         required = {"config": {"tls_client_certs": "require"}}
         for values, *expected in (
                 ({}, own, "cluster"), (named, "mine", "cluster"), (issued, "fencelock-tls", "cluster"),
-                ({"accessSecret": "access"}, own, "/etc/fencelock/rules"), ({"config": {"rules": "/extra"}}, own, "/extra"),
+                (VALUES["open"] | {"access": "cluster"}, None, "cluster"),
                 (required, own, None), (required | {"access": "cluster"}, own, "cluster"),
                 ({"config": {"tls_client_certs": "ask"}}, own, "cluster"),
                 (VALUES["open"], None, None), (VALUES["open"] | named, "mine", None),
@@ -234,7 +234,7 @@ class Chart(unittest.TestCase):
         self.assertIn("cert-manager would overwrite the chart's CA", refusal.exception.stderr)
 
     def test_the_check_runs_before_an_install_only_for_the_secure_defaults(self):
-        for name, is_early in ("defaults", True), ("access document", True), ("open", False), ("everything", False):
+        for name, is_early in ("defaults", True), ("access document", True), ("open", False), ("TLS from a Secret", False):
             hooks = {one["kind"]: one["metadata"]["annotations"]["helm.sh/hook"] for one in self.rendered[name]
                      if one["metadata"]["name"] in ("fencelock-check", "fencelock-jobs")}
             self.assertEqual({kind: "pre-install" in hook for kind, hook in hooks.items()},
@@ -249,12 +249,22 @@ class Chart(unittest.TestCase):
         self.assertEqual(certificate["spec"]["issuerRef"], {"name": resources[-1]["metadata"]["name"], "kind": "Issuer"})
         self.assertEqual(resources[-1]["kind"], "Issuer")
 
-    def test_an_access_document_needs_tls(self):
-        with self.assertRaises(subprocess.CalledProcessError) as refusal:
-            self.render(VALUES["open"] | {"access": "cluster"}, stderr=subprocess.PIPE)
-        self.assertIn('"access: cluster" needs tls', refusal.exception.stderr)
+    def test_removed_values_are_refused_with_the_upgrade_step(self):
+        def refusal(values):
+            with self.assertRaises(subprocess.CalledProcessError) as raised:
+                self.render(values, stderr=subprocess.PIPE)
+            self.assertRegex(raised.exception.stderr,
+                             '0.13.0.*kubectl -n default exec fencelock-1 -- fencelock access import.*"access: cluster"')
+            return re.findall("no longer read (.*?): ", raised.exception.stderr)[-1]
+        for option in ("credentials", "identity_acquires", "client_acquires", "client_queries", "client_sessions",
+                       "client_holds", "client_waits"):
+            for values in ({"config": {option: 0}}, {"access": "cluster", "config": {option.replace("_", "-"): "1"}}):
+                self.assertEqual(refusal(values), f"config.{option}")
+        self.assertEqual(refusal({"access": "cluster", "config": {"rules": "/extra"}}), "the file in config.rules")
+        self.assertEqual(refusal({"accessSecret": "access", "config": {"trusted_network": True, "client_holds": 5}}),
+                         "the rules and credentials in accessSecret, config.client_holds")
 
-    def test_an_access_document_replaces_the_files_of_the_secret(self):
+    def test_access_secret_serves_only_the_jobs_and_prometheus(self):
         for more, mounted, of_prometheus in (({}, [], "fencelock-prometheus"), ({"accessSecret": "old"}, [], "old"),
                                              ({"accessSecret": "old", "adminKey": "ops"}, ["old"], "old")):
             values = VALUES["access document"] | more
@@ -514,8 +524,6 @@ class Chart(unittest.TestCase):
         """With the files of the Secrets."""
         subprocess.run([TOOL, "cert", "tls", "--host", "fencelock", "--dir", self.directory], check=True,
                        stdout=subprocess.DEVNULL)
-        (self.directory / "rules").write_text("serial 1\nfencelock all *\n")
-        (self.directory / "credentials").write_text("")
         for _, _, node, job in self.each():
             self.check_config(node["spec"]["containers"][0])
             self.check_config(job["spec"]["containers"][0])
@@ -524,6 +532,7 @@ class Chart(unittest.TestCase):
         def render(text):
             return list(documents(self.render({
                 "image": text, "storage": {"size": text, "class": text}, "accessSecret": text, "adminKey": text,
+                "access": "cluster",
                 "tls": {"secret": text, "issuer": {"name": text}}, "serviceMonitor": True, "nodeTimeout": text,
                 "redisSecret": {"name": text, "passwordKey": text, "sentinelPasswordKey": text},
                 "backup": {"schedule": text, "claim": text}, "config": {"http_host": text, "zone": text},
@@ -574,20 +583,7 @@ class Chart(unittest.TestCase):
             if name.startswith("FENCELOCK_") and name[10:] not in (*OF_THE_TOOL, "DEFAULT_LISTEN"):
                 self.assertIn(f"--{name[10:].lower().replace('_', '-')} ", known)
 
-    def test_the_page_checks_rules_files_in_the_image_too(self):
-        page = (PACKAGING / "../../docs/reference/chart.md").read_text().replace("\\\n", "")
-        options = re.search(r"\nfencelockd (--check-config .*)", page)[1].split()
-        of_image = dict(re.findall(r"(FENCELOCK_\w+)=(\S+)", (PACKAGING / "../../Dockerfile").read_text()))
-        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        tool("credential", "ops", "--add", "credentials", cwd=directory)
-        for rights, is_valid in ("all", True), ("mistyped", False):
-            (directory / "rules").write_text(f"serial 1\nops {rights} *\n")
-            for environment in {}, of_image:
-                done = subprocess.run([DAEMON, *options], env=environment, cwd=directory, capture_output=True, text=True)
-                self.assertEqual(done.returncode == 0, is_valid, done.stderr)
-
     def test_unknown_values_are_refused(self):
-        """A misspelled `accessSecret` would leave the cluster open."""
         check = jsonschema.Draft7Validator(json.loads((CHART / "values.schema.json").read_text())).is_valid
         self.assertTrue(check(yaml.safe_load((CHART / "values.yaml").read_text())))
         for values in VALUES.values():

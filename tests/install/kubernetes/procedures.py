@@ -22,8 +22,6 @@ from releases import released
 from rig import BIN, PATIENCE, ROOT, TOOL, Daemon, Process, at_once, environment, free_address, run, tool, wait_for
 
 CHART = "packaging/kubernetes/fencelock"
-RELEASES = released.commits(since="4a3fb76")  # the first with a chart
-SECURED = {"tls": {"secret": "tls"}, "accessSecret": "access"}
 TRUSTED = {"trusted_network": True}
 CERTIFICATES = {"metadata": {"name": "certificates.cert-manager.io"}, "spec": {
     "group": "cert-manager.io", "scope": "Namespaced", "names": {"kind": "Certificate", "plural": "certificates"},
@@ -32,7 +30,8 @@ CERTIFICATES = {"metadata": {"name": "certificates.cert-manager.io"}, "spec": {
 
 
 def from_page(page, pattern, folder="operations"):
-    [found] = re.findall(pattern, pathlib.Path(ROOT, f"docs/{folder}/{page}.md").read_text().replace("\\\n", ""))
+    text = pathlib.Path(ROOT, f"docs/{folder}/{page}.md").read_text().replace("\\\n", "")
+    [found] = set(re.findall(pattern, text))
     return found
 
 
@@ -47,6 +46,11 @@ def image_of(commit):
     if f"fencelock:{commit}" not in images:
         images[f"fencelock:{commit}"] = copy_programs(f"{released.build(commit)}/bin", plane.dir / commit)
     return f"fencelock:{commit}"
+
+
+def last_release():
+    """The arguments of Release.upgrade() for its chart and its image."""
+    return {"chart": f"{released.source(released.last())}/{CHART}", "image": image_of(released.last())}
 
 
 def setUpModule():
@@ -93,15 +97,16 @@ class Release(unittest.TestCase):
         return self.helm("upgrade", "--install", "fencelock", chart, "-f", "-", "--wait", *options,
                          input=json.dumps(values), code=code)
 
-    def create_secrets(self):
-        """As the page does."""
+    def in_pod(self, *arguments, **more):
+        try:
+            return self.kubelet.nodes()[1].execute("/usr/bin/fencelock", *arguments, stderr=subprocess.PIPE, **more)
+        except subprocess.CalledProcessError as failure:
+            self.fail(f"{arguments}: {failure.stdout}{failure.stderr}")
+
+    def create_certificate(self):
+        """As the page does, in the Secret "tls"."""
         tool(*from_page("kubernetes", r"\nfencelock (cert fencelock .*)").split(), cwd=self.dir)
-        for name in "payments", "ops":
-            (self.dir / name).write_text(tool("credential", name, "--add", "credentials", cwd=self.dir).stdout)
-        (self.dir / "rules").write_text("serial 1\nfencelock all *\nops all *\npayments acquire,read *\n")
         self.create_tls_secret("tls", "fencelock")
-        self.kubectl("create", "secret", "generic", "access", "--from-file=rules,credentials,ops", cwd=self.dir)
-        self.client["CREDENTIAL_FILE"] = self.dir / "payments"
 
     def create_tls_secret(self, name, certificate):
         self.kubectl("create", "secret", "generic", name, "--from-file=certs/ca.crt",
@@ -110,10 +115,14 @@ class Release(unittest.TestCase):
     def use_tls(self):
         self.client |= {"CA": self.dir / "certs/ca.crt", "SERVER_NAME": "fencelock.default.svc.cluster.local"}
 
-    def secure(self):
-        self.create_secrets()
+    def install_secured(self, **changes):
+        """With our own CA, and the teams "payments" and "ops". Our client is "payments"."""
+        self.create_certificate()
         self.use_tls()
-        self.values |= SECURED | {"config": {}}
+        self.upgrade(tls={"secret": "tls"}, config={}, **changes)
+        (self.dir / "payments").write_text(self.in_pod("team", "add", "payments", "--prefix=*"))
+        (self.dir / "ops").write_text(self.in_pod("team", "add", "ops", "--admin"))
+        self.client["CREDENTIAL_FILE"] = self.dir / "payments"
 
     def tool(self, *arguments):
         return tool(*arguments, "--timeout", "30s", env=environment(**self.client)).stdout
@@ -202,8 +211,7 @@ class Release(unittest.TestCase):
 
 class Changes(Release):
     def test_grow_shrink_and_grow_onto_the_old_volumes(self):
-        self.secure()
-        self.upgrade()
+        self.install_secured()
         self.hold()
         self.change(lambda: self.upgrade(nodes=5), nodes=5)
         tool("transfer-leader", "--to", "5", env=environment(**self.client | {"CREDENTIAL_FILE": self.dir / "ops"}))
@@ -283,15 +291,16 @@ class Changes(Release):
     def test_the_cron_job_that_moves_names(self):
         def has_stayed():
             return "\nname held first" in self.tool("placement", "show")
-        self.secure()
-        self.upgrade()
+        self.install_secured()
         self.client["CREDENTIAL_FILE"] = self.dir / "ops"
         peer = free_address()
-        second = self.enterContext(Daemon(
-            "--node-id=1", "--dir=second", "--bootstrap", f"--listen={free_address()}", f"--peer-listen={peer}",
-            f"--peer=1={peer}", "--peer-name=1=fencelock", "--rules=rules", "--credentials=credentials",
-            "--tls-ca=certs/ca.crt", "--tls-cert=certs/fencelock.crt", "--tls-key=certs/fencelock.key",
-            cwd=self.dir)).await_ready()
+        options = (f"--peer=1={peer}", "--peer-name=1=fencelock", "--tls-ca=certs/ca.crt",
+                   "--tls-cert=certs/fencelock.crt", "--tls-key=certs/fencelock.key")
+        second = self.enterContext(Daemon("--node-id=1", "--dir=second", "--rules=cluster", *options,
+                                          f"--listen={free_address()}", f"--peer-listen={peer}",
+                                          cwd=self.dir)).await_ready()
+        tool("init", "--admin=fencelock", "--no-secret", *options, cwd=self.dir)
+        tool("access", "apply", "-", "--replaces=any", *options, input=self.in_pod("access", "show"), cwd=self.dir)
         self.hold()
         (self.dir / "table").write_text(f"version 0\ncoordinator first\ncluster first {self.client['ENDPOINTS']}\n"
                                         f"cluster second {second.grpc}\nprefix * second\n")
@@ -317,15 +326,12 @@ class Changes(Release):
         self.assertEqual(self.kubectl("get", "pvc", "-o", "jsonpath={..requests.storage}"), "5Gi 5Gi 5Gi 5Gi 5Gi")
 
     def test_what_would_stop_locks_is_refused(self):
-        self.secure()
-        self.upgrade(storage={"class": "rigid"})
+        self.install_secured(storage={"class": "rigid"})
         self.hold()
         self.refuse("turns off TLS", tls={}, config=TRUSTED)
         self.refuse("not the Secret with the chart's CA", tls={})
-        self.refuse("removes accessSecret", accessSecret="", config=TRUSTED)
-        self.refuse("would lock out the clients", accessSecret="")
+        self.refuse("turns off the nodes' access rules", config=TRUSTED)
         self.refuse("tls.secret needs the file .*ca.crt", tls={"secret": "mistyped"})
-        self.refuse("accessSecret needs the file .*rules", accessSecret="tls")
         self.refuse("adminKey needs the file .*mistyped", adminKey="mistyped")
         self.refuse("cannot change their class", storage={"class": "elastic"})
         self.refuse("unknown option.*--no-such", config={"no_such": 1})
@@ -340,7 +346,7 @@ class Changes(Release):
     def test_beside_a_pod_without_a_machine(self):
         self.upgrade(nodes=5)
         self.hold()
-        self.create_secrets()
+        self.create_certificate()
         self.kubelet.free_cpus[2] = 0.05
         self.delete_pods(2)
         self.refuse("one more failure would cause an outage, because node 2 is down .Insufficient cpu", nodes=3)
@@ -364,32 +370,15 @@ class Changes(Release):
     def test_a_rollback_is_refused_once_the_format_level_has_risen(self):
         images["fencelock:previous"] = copy_programs(BIN, plane.dir / "previous")
         shutil.copy(f"{BIN}/../tests/cluster/fencelockd-previous", images["fencelock:previous"] / "fencelockd")
-        self.create_secrets()
-        self.upgrade(accessSecret="access", image="fencelock:previous")  # the Jobs have no rights
+        self.upgrade(image="fencelock:previous")
         self.hold()
         for image in "fencelock:new", "fencelock:previous", "fencelock:new":
             self.change(lambda image=image: self.upgrade(image=image), restarts=(1, 2, 3))
-        as_ops = environment(**self.client | {"CREDENTIAL_FILE": self.dir / "ops"})
-        wait_for(lambda: tool("access", "import", env=as_ops, code=None).returncode == 0, "the import")
+        wait_for(lambda: tool("access", "import", env=environment(**self.client), code=None).returncode == 0,
+                 "the import")
         reason = r"uses format level \d+, which this image cannot read"
         self.refuse(reason, image="fencelock:previous")
         self.assertRegex(self.change(lambda: self.helm("rollback", "fencelock", "1", code=1)), reason)
-
-    def test_rules_without_tls_and_then_with_it(self):
-        self.create_secrets()
-        self.upgrade(accessSecret="access", nodes=5)
-        self.hold()
-        self.refuse("cannot add or remove nodes: authentication required.*adminKey", nodes=3)
-        self.change(lambda: self.upgrade(nodes=3, adminKey="ops"))
-        self.change(lambda: self.upgrade(image="fencelock:newer", adminKey=""), restarts=(1, 2, 3))
-        tool("cert", "other", "--host", "other", cwd=self.dir)
-        self.create_tls_secret("misnamed", "other")
-        self.refuse("certificate lacks the name .*fencelock", tls={"secret": "misnamed"})
-        self.holder.communicate()
-        token = self.token
-        self.upgrade(**SECURED)
-        self.use_tls()
-        self.assertGreater(self.hold(), token)
 
     def test_tls_by_cert_manager_and_a_refused_rollback(self):
         def issue():
@@ -416,9 +405,8 @@ class TheLastChart(Release):
         self.test_an_upgrade()
 
     def test_an_upgrade(self):
-        self.secure()
         del self.values["nodeTimeout"]
-        self.upgrade(chart=f"{released.source(RELEASES[-1])}/{CHART}", image=image_of(RELEASES[-1]))
+        self.install_secured(**last_release())
         self.hold()
         self.tool("acquire", "leased", "--lease", "1h", "--hold-session", self.dir / "lease")
         self.change(lambda: self.helm("upgrade", "fencelock", f"{ROOT}/{CHART}", "--reuse-values", "--wait",
@@ -428,15 +416,16 @@ class TheLastChart(Release):
         self.tool("release", self.dir / "lease")
 
     def test_manifests_without_helm(self):
-        def apply(chart, image, *more):
-            manifests = self.helm("template", "fencelock", chart, "--set", f"nodes=3,image={image}", *more)
+        def apply(chart, image):
+            manifests = self.helm("template", "fencelock", chart, "--set", f"nodes=3,image={image}",
+                                  *from_page("kubernetes-platforms", r"`(--set .*?)`").split())
             self.kubectl("delete", "job", "fencelock-check", "fencelock-apply", "--ignore-not-found")
             self.kubectl("apply", "-f", "-", input=manifests)
 
         def upgrade():
-            apply(f"{ROOT}/{CHART}", "fencelock:new", *from_page("kubernetes-platforms", r"`(--set .*?)`").split())
+            apply(f"{ROOT}/{CHART}", "fencelock:new")
             return self.await_job("fencelock-check"), self.await_job("fencelock-apply")
-        apply(f"{released.source(RELEASES[-1])}/{CHART}", image_of(RELEASES[-1]))
+        apply(**last_release())
         self.assertEqual((self.await_job("fencelock-check"), self.await_job("fencelock-apply")), (True, True))
         self.hold()
         self.assertEqual(self.change(upgrade, restarts=(1, 2, 3)), (True, True))
@@ -447,8 +436,7 @@ class TheLastChart(Release):
 
 class Disasters(Release):
     def test_restore_after_the_loss_of_all_volumes(self):
-        self.secure()
-        self.upgrade(backup={"schedule": "* * * * *", "keep": 1})
+        self.install_secured(backup={"schedule": "* * * * *", "keep": 1})
         token = self.hold()
         backups = self.kubelet.bind("fencelock-backups")
         old = backups / "fencelock-20200101T000000Z.flb"
@@ -458,8 +446,9 @@ class Disasters(Release):
         [option] = set(re.findall(r"add --set-string (restore.cluster=\w+)", self.upgrade(code=1)))
         self.assert_no_cluster()
         self.assertEqual(self.holder.wait(PATIENCE), 76)
-        self.assertIn("--leases-ended", self.upgrade("--set-string", option, code=1))
-        confirmed = "--set", "restore.options={--leases-ended,--old-ttl=10s}"
+        unconfirmed = "--set", "restore.options={--access=backup}"
+        self.assertIn("--leases-ended", self.upgrade("--set-string", option, *unconfirmed, code=1))
+        confirmed = "--set", "restore.options={--leases-ended,--old-ttl=10s,--access=backup}"
         self.upgrade("--set-string", option, *confirmed)
         self.assertGreater(self.hold(), token)
         self.change(lambda: self.upgrade("--set-string", option))
@@ -543,11 +532,10 @@ class Disasters(Release):
 
     def test_as_rendered_by_argo_cd(self):
         del self.values["nodeTimeout"]
-        last = f"{released.source(RELEASES[-1])}/{CHART}"
-        self.assertEqual(self.sync(last, image=image_of(RELEASES[-1]), config={}), "")
+        self.assertEqual(self.sync(**last_release()), "")
         token = self.hold()
-        self.assertIn("set config.trusted_network", self.change(lambda: self.sync(image="fencelock:new")))
-        self.assertEqual(self.change(lambda: self.sync(nodes=5, config=TRUSTED), nodes=5, restarts=(1, 2, 3)), "")
+        self.values["image"] = "fencelock:new"
+        self.assertEqual(self.change(lambda: self.sync(nodes=5), nodes=5, restarts=(1, 2, 3)), "")
         self.assertEqual(self.change(lambda: self.sync(nodes=3, image="fencelock:newer"), restarts=(1, 2, 3)), "")
         self.assertEqual(self.change(lambda: self.sync(storage={"class": "elastic", "size": "5Gi"})), "")
         self.lose_volumes(1, 2, 3)

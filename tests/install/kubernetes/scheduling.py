@@ -4,8 +4,7 @@ import concurrent.futures
 
 import procedures
 from machines import STORAGE_CLASS, Machines
-from procedures import CHART, RELEASES, image_of
-from releases import released
+from procedures import last_release
 from rig import PATIENCE, wait_for
 
 DRAINS = 20
@@ -93,8 +92,8 @@ class Zones(Scheduled):
         self.add_machines("x1", "x2", "x3")
         for machine in "x1", "x2", "x3":  # without tolerations, the chart counts only machines without taints
             self.kubelet.change(f"{machine}.{self.kubelet.namespace}", taints=None)
-        values, self.values = self.values, {"nodes": 3, "storage": self.values["storage"]}
-        self.upgrade(chart=f"{released.source(RELEASES[-1])}/{CHART}", image=image_of(RELEASES[-1]))
+        values, self.values = self.values, {key: self.values[key] for key in ("nodes", "storage", "config")}
+        self.upgrade(**last_release())
         self.hold()
         volumes = ("get", "pvc", "-o", "jsonpath={..volumeName}")
         before = self.kubectl(*volumes)

@@ -1,4 +1,4 @@
-/* The steps of the Helm chart's Jobs: KP1 to KP13 in cli/kubernetes/kube_plan.h. */
+/* The steps of the Helm chart's Jobs: KP1 to KP14 in cli/kubernetes/kube_plan.h. */
 #include "../test.h"
 
 #include <stdio.h>
@@ -535,9 +535,9 @@ TEST(no_change_takes_the_credentials_from_a_working_node)
     s.pods[3].has_rules = true;
     expect(kube_plan_after(&s), KUBE_REFUSE, 0);
     s.is_restoring = true;
-    assert_non_null(strstr(kube_plan_before(&s).text, "removes accessSecret"));
+    assert_non_null(strstr(kube_plan_before(&s).text, "fencelock access import"));
     expect(kube_plan_emptying(&s), KUBE_REFUSE, 0);
-    s.wants_rules = true;
+    s.wants_document = true;
     expect(kube_plan_before(&s), KUBE_DONE, 0);
 }
 
@@ -545,7 +545,7 @@ static struct kube_state with_cluster_rules(void)
 {
     struct kube_state s = healthy(3);
 
-    s.wants_rules = s.wants_document = true;
+    s.wants_document = true;
     for (unsigned i = 1; i <= 3; i++)
         s.pods[i].has_leader = s.pods[i].has_rules = s.pods[i].needs_document = true;
     return s;
@@ -555,7 +555,8 @@ TEST(an_existing_cluster_gets_cluster_rules_only_after_the_import)
 {
     struct kube_state s = outdated(3);
 
-    s.wants_rules = s.wants_document = true;
+    s.wants_document = true;
+    assert_non_null(strstr(kube_plan_before(&s).text, "fencelock access import"));
     assert_non_null(strstr(kube_plan_before(&s).text, "Secure the cluster"));
     expect(kube_plan_after(&s), KUBE_REFUSE, 0);
     s.is_restoring = true;
@@ -595,10 +596,46 @@ TEST(cluster_rules_can_be_undone_only_without_a_document)
 {
     struct kube_state s = with_cluster_rules();
 
-    s.wants_rules = s.wants_document = false;
+    s.wants_document = false;
     expect(kube_plan_before(&s), KUBE_DONE, 0);
     s.document = KUBE_HAS_DOCUMENT;
     expect(kube_plan_before(&s), KUBE_REFUSE, 0);
+}
+
+TEST(nodes_that_wait_for_a_document_restart_one_at_a_time)
+{
+    for (int is_hidden = 0; is_hidden <= 1; is_hidden++) {
+        struct kube_state s = with_cluster_rules();
+
+        s.wants_document = false;
+        s.members = is_hidden ? KUBE_MEMBERS_HIDDEN : KUBE_MEMBERS_KNOWN;
+        for (unsigned i = 1; i <= 3; i++) {
+            s.pods[i].phase = KUBE_UNREADY;
+            s.pods[i].revision = KUBE_OUTDATED;
+        }
+        expect(kube_plan_before(&s), KUBE_DONE, 0);
+        expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(2));
+        s.pods[2] = (struct kube_pod){KUBE_UNREADY, KUBE_CURRENT, KUBE_SILENT, KUBE_VOTER};
+        expect(kube_plan_after(&s), KUBE_WAIT, 0);
+        s.pods[2] = healthy(3).pods[2];
+        expect(kube_plan_after(&s), KUBE_RESTART, KUBE_BIT(1));
+        s.pods[1] = healthy(3).pods[1];
+        expect(kube_plan_after(&s), KUBE_EVICT, KUBE_BIT(3));
+    }
+}
+
+TEST(only_a_new_cluster_needs_tls_for_its_document)
+{
+    struct kube_state s = with_cluster_rules();
+
+    s.document = KUBE_HAS_DOCUMENT;
+    expect(kube_plan_after(&s), KUBE_DONE, 0);
+    s = (struct kube_state){.nodes = 3, .replicas = 3, .wants_document = true};
+    for (unsigned i = 1; i <= 3; i++)
+        s.pods[i] = (struct kube_pod){KUBE_UNREADY, KUBE_CURRENT, KUBE_EMPTY};
+    assert_non_null(strstr(kube_plan_after(&s).text, "needs TLS"));
+    s.wants_tls = s.pods[1].has_tls = s.pods[2].has_tls = s.pods[3].has_tls = true;
+    expect(kube_plan_after(&s), KUBE_FORM, KUBE_BIT(1) | KUBE_BIT(2) | KUBE_BIT(3));
 }
 
 TEST(only_a_new_release_gets_a_new_ca)

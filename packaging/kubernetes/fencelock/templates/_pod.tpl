@@ -65,8 +65,7 @@ volumes:
   - name: config
     projected:
       sources:
-        {{- $needsAccessSecret := or .Values.adminKey (not (include "fencelock.hasDocument" .)) }}
-        {{- range compact (list (include "fencelock.tlsSecret" .) (and $needsAccessSecret .Values.accessSecret)) }}
+        {{- range compact (list (include "fencelock.tlsSecret" .) (and .Values.adminKey .Values.accessSecret)) }}
         - secret:
             name: {{ quote . }}
             {{- if eq . (include "fencelock.ownCaSecret" $) }}
@@ -123,14 +122,9 @@ volumeMounts:
 - --peer-name={{ . }}={{ $name }}
 {{- end }}
 {{- end }}
+{{- include "fencelock.refuseRemovedValues" . }}
 {{- if include "fencelock.hasDocument" . }}
-{{- if not (include "fencelock.tlsSecret" .) }}
-{{- fail "\"access: cluster\" needs tls, because the nodes' certificate is the first administrator" }}
-{{- end }}
 - --rules=cluster
-{{- else if .Values.accessSecret }}
-- --rules=/etc/fencelock/rules
-- --credentials=/etc/fencelock/credentials
 {{- end }}
 {{- $redis := .Values.redisSecret | default dict }}
 {{- if $redis.name }}

@@ -37,8 +37,29 @@
 
 {{- /* Not empty if the nodes take their rules from the cluster's access document. */}}
 {{- define "fencelock.hasDocument" -}}
-{{- $rules := include "fencelock.setting" (list . "rules") }}
-{{- $hasFiles := or .Values.accessSecret $rules }}
+{{- $isNamed := has "cluster" (list .Values.access (include "fencelock.setting" (list . "rules"))) }}
 {{- $needsNone := or (include "fencelock.flag" (list . "trusted_network")) (include "fencelock.requiresCertificates" .) }}
-{{- if or (has "cluster" (list .Values.access $rules)) (not (or $hasFiles $needsNone)) }}yes{{ end }}
+{{- if or $isNamed (not $needsNone) }}yes{{ end }}
+{{- end }}
+
+{{- /* Fails if the values still configure access outside the document. fencelockd refuses these options too, but
+       Kustomize runs the Job "check" only after it has applied the manifests. */}}
+{{- define "fencelock.refuseRemovedValues" -}}
+{{- $rules := include "fencelock.setting" (list . "rules") }}
+{{- $removed := list }}
+{{- if and .Values.accessSecret (not (has "cluster" (list .Values.access $rules))) }}
+{{- $removed = append $removed "the rules and credentials in accessSecret" }}
+{{- end }}
+{{- if not (has $rules (list "" "cluster")) }}
+{{- $removed = append $removed "the file in config.rules" }}
+{{- end }}
+{{- range list "credentials" "identity_acquires" "client_acquires" "client_queries" "client_sessions" "client_holds" "client_waits" }}
+{{- if include "fencelock.setting" (list $ .) }}{{ $removed = append $removed (print "config." .) }}{{ end }}
+{{- end }}
+{{- if $removed }}
+{{- fail (printf (print "the nodes no longer read %s: the access document has all rules, secrets and limits for clients. "
+    "While 0.13.0 still runs, run \"kubectl -n %s exec %s-1 -- fencelock access import\". Then set \"access: cluster\", "
+    "remove those values, and repeat this command. Keep accessSecret only for adminKey or Prometheus. For a new release, "
+    "remove the values, and use \"fencelock team\"") (join ", " $removed) .Release.Namespace (include "fencelock.name" .)) }}
+{{- end }}
 {{- end }}
