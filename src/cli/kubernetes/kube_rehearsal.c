@@ -90,14 +90,16 @@ static bool has_ended(pid_t child)
 static int refuse_without_access(const char *why)
 {
     bool has_key = getenv("FENCELOCK_CREDENTIAL_FILE") != NULL;
+    bool has_certificate = getenv("FENCELOCK_CERT") != NULL;
 
     return cli_error("refused: the restored cluster would not let this Job add the nodes: %s. %s "
                      "the right \"admin\", as in \"Restore with an access document\" in the "
                      "manual" UNCHANGED,
                      why,
-                     has_key ? "Remove adminKey, so that the Job uses the nodes' certificate, or "
-                               "pass a document that gives the secret in adminKey"
-                             : "Pass a document that gives the nodes' certificate");
+                     !has_certificate ? "Set adminKey, and pass a document that gives its secret"
+                     : has_key ? "Remove adminKey, so that the Job uses the nodes' certificate, or "
+                                 "pass a document that gives the secret in adminKey"
+                               : "Pass a document that gives the nodes' certificate");
 }
 
 static int await_verdict(pid_t node, uint32_t wait_ms)

@@ -58,8 +58,9 @@
 {{- end }}
 {{- if $removed }}
 {{- fail (printf (print "the nodes no longer read %s: the access document has all rules, secrets and limits for clients. "
-    "While 0.13.0 still runs, run \"kubectl -n %s exec %s-1 -- fencelock access import\". Then set \"access: cluster\", "
-    "remove those values, and repeat this command. Keep accessSecret only for adminKey or Prometheus. For a new release, "
+    "While 0.13.0 still runs, run \"kubectl -n %s exec %s-1 -- fencelock access import\", as in \"From files to the access "
+    "document\" in docs/operations/kubernetes.md. Then set \"access: cluster\", remove those values, and repeat this "
+    "command. Keep accessSecret only for adminKey or Prometheus. For a new release, "
     "remove the values, and use \"fencelock team\"") (join ", " $removed) .Release.Namespace (include "fencelock.name" .)) }}
 {{- end }}
 {{- end }}
