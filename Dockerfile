@@ -3,12 +3,13 @@
 ARG BASE=debian:13-slim
 FROM $BASE AS build
 WORKDIR /fencelock
-COPY scripts/install-deps scripts/backports scripts/check-deps scripts/debian-mirror scripts/without-services scripts/
+COPY scripts/install-deps scripts/backports scripts/check-deps scripts/debian-mirror scripts/toolchains \
+    scripts/without-services scripts/
 # A dead source in BASE does not stop the build: the installation decides.
 RUN apt-get update -q; DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends ca-certificates && \
     scripts/install-deps
 COPY . .
-RUN meson setup /build -Dtests=false -Ddebug=false && ninja -C /build bin/fencelockd bin/fencelock
+RUN CC=clang-19 meson setup /build -Dtests=false -Ddebug=false && ninja -C /build bin/fencelockd bin/fencelock
 # The mount point of the data belongs to the default user and group 0, so that other users of this group can write, too.
 RUN install -s -D -t /image/usr/bin /build/bin/fencelockd /build/bin/fencelock && \
     ldd /image/usr/bin/* | grep -o '/lib[^ ]*' | sort -u | xargs cp -L --parents -t /image && \

@@ -10,8 +10,9 @@ DIR ?= $(if $(FENCELOCK_DIR),$(FENCELOCK_DIR),run)
 # Each target installs and builds only what it needs. scripts/install-deps lists its packages, and an alias_target() in a
 # meson.build its programs: both under the name of the target. scripts/try-targets tries each on a new Debian.
 install = @scripts/check-build $(BUILD) && scripts/install-deps $@
+setup = CC=$$(scripts/toolchains cc) meson setup $(BUILD)
 define build_alias
-@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD)
+@[ -f $(BUILD)/build.ninja ] || $(setup)
 @grep -q '^build $@:' $(BUILD)/build.ninja || meson configure $(BUILD) -Dtests=true
 @ninja -C $(BUILD) $@ $(if $(findstring --bugs,$(ARGS)),$@-bugs)
 endef
@@ -23,7 +24,7 @@ build: deps $(BUILD)/build.ninja
 
 # Stack traces need only line numbers. The rest of the debug information takes a fifth of the compiler's time.
 $(BUILD)/build.ninja:
-	@CFLAGS=$${CFLAGS--g0 -g1} meson setup $(BUILD) -Dtests=false
+	@CFLAGS=$${CFLAGS--g0 -g1} $(setup) -Dtests=false
 
 deps:
 	@scripts/check-build $(BUILD) && scripts/install-deps
@@ -73,7 +74,7 @@ site:
 # The packages for other languages, in build/clients/LANGUAGE/package (CLIENTS=python: only this one; clients/README.md).
 clients:
 	$(install) $(CLIENTS)
-	@[ -f $(BUILD)/build.ninja ] || meson setup $(BUILD) -Dtests=false -Dprograms=false
+	@[ -f $(BUILD)/build.ninja ] || $(setup) -Dtests=false -Dprograms=false
 	@ninja -C $(BUILD) $(CLIENTS:%=clients/%/package)
 
 # Prepares `go test`, `mvn test`, `pytest` and `npm test` in the folders of clients/, and their editors (CONTRIBUTING.md).

@@ -1,15 +1,18 @@
-# The compiler and libraries for `make run`, and for pip and npm from git, on any Linux and without root:
+# The toolchains and libraries for `make run`, and for pip and npm from git, on any Linux and without root:
 #
 #   micromamba create -y -f environment.yml
 #   micromamba run -n fencelock make run
 #
-# Meson downloads and builds libraft and llhttp (subprojects/).
+# Meson downloads and builds libraft and llhttp (subprojects/). conda-forge has neither Go 1.27 nor Maven 3.10 yet.
 name: fencelock
 channels:
   - conda-forge
   - nodefaults
 dependencies:
-  - c-compiler
+  - gcc =16
+  - python =3.15
+  - openjdk =25
+  - nodejs =26
   - make
   - meson >=1.0
   - ninja

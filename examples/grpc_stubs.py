@@ -1,14 +1,12 @@
 """A lock over generated gRPC stubs, for languages without a Fencelock package. Python has one: see clients/python.
 
-On Debian (packages protobuf-compiler, protobuf-compiler-grpc and python3-grpcio), generate the stubs in the root of the
-repository:
+After `pip install grpcio-tools`, generate the stubs in the root of the repository:
 
-    protoc -Iproto --python_out=. --grpc_python_out=. \\
-        --plugin=protoc-gen-grpc_python=/usr/bin/grpc_python_plugin fencelock/v1/lock.proto
+    python3 -m grpc_tools.protoc -Iproto --python_out=. --grpc_python_out=. fencelock/v1/lock.proto
 
 Then, with a cluster (make run):
 
-    PYTHONPATH=. /usr/bin/python3 examples/grpc_stubs.py [127.0.0.1:3362[,HOST:PORT...] [SECONDS]]
+    PYTHONPATH=. python3 examples/grpc_stubs.py [127.0.0.1:3362[,HOST:PORT...] [SECONDS]]
 
 The numbers in the comments are those of the list in docs/guide/other-languages.md. The thread for heartbeats cannot send
 them while other code holds the interpreter; the Fencelock packages can.

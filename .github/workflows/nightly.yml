@@ -29,6 +29,8 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchains
+        if: matrix.target == 'soak'
       - name: Continue with the newest corpus
         if: matrix.target == 'fuzz'
         uses: actions/cache/restore@v5
@@ -71,6 +73,7 @@ jobs:
           fetch-depth: 0 # the tests build the last release
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchains
       - run: make test-safety
         timeout-minutes: 160
       - name: Keep the evidence of a failure or a hang

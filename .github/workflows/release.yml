@@ -32,6 +32,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - uses: ./.github/actions/toolchains
       - run: make dist
       # `make dist` only warns if a library lacks its security fixes.
       - run: scripts/release-check versions changelog sources
@@ -58,6 +59,7 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchains
       - run: make packages
       - run: make packages ARCH=arm64
       - name: Collect the files

@@ -22,6 +22,7 @@ jobs:
           persist-credentials: false
       - uses: actions/configure-pages@v6
         id: pages
+      - uses: ./.github/actions/toolchains
       - run: make site
         env:
           SITE_BASE: ${{ steps.pages.outputs.base_path }}/

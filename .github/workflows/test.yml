@@ -27,6 +27,7 @@ jobs:
           fetch-depth: 0 # the tests read released commits
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchains
       - run: make test test-extra
         env:
           FENCELOCK_REQUIRE_HISTORY: "1"
@@ -45,7 +46,7 @@ jobs:
 
   # The servers run only on Linux.
   macos-library:
-    runs-on: macos-15
+    runs-on: macos-26
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v7
@@ -87,6 +88,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - uses: ./.github/actions/toolchains
       - run: make dist PLATFORMS=windows-x86_64
       - uses: actions/upload-artifact@v7
         with:
@@ -111,10 +113,10 @@ jobs:
         with:
           name: windows
           path: tests/windows/dist
+      - uses: ./.github/actions/toolchains
       - name: Python
         run: |
-          python -m pip install --no-index --find-links dist fencelock
-          python app.py load
+          uv run --no-project --no-index --find-links dist --with fencelock python app.py load
       - name: Node.js
         run: |
           echo '{}' >package.json
@@ -124,7 +126,7 @@ jobs:
         run: |
           mvn --batch-mode --file dist/fencelock-[0-9]*.pom dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=jars
           cp dist/fencelock-[0-9]*[0-9].jar dist/jars
-          "$JAVA_HOME_17_X64/bin/java" -cp 'dist/jars/*;.' App.java load
+          java -cp 'dist/jars/*;.' App.java load
       - name: Go
         working-directory: clients/go
         run: go test ./internal/clock

@@ -40,7 +40,7 @@ class Database:
     ON_CONFLICT: str  # of etcd's fence: a stale token becomes NULL, which the table refuses
 
     def __init__(self, stack: ExitStack, server: Postgres | MariaDBServer, kit: str) -> None:
-        servers.STARTED.add(type(self))  # type: ignore[arg-type]
+        servers.STARTED.add(type(self))
         self.server = stack.enter_context(server)
         self.server.load(f"{ROOT}/fence/{kit}.sql")
         self.server.sql(TABLES)

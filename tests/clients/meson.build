@@ -39,8 +39,8 @@ test('client_identity', python,
     suite: 'cluster', protocol: 'exitcode', timeout: 600)
 # For conformance/README.md: the command, its environment, and what it needs.
 interpreters = {
-    'python': [['/usr/bin/python3', files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
-    'asyncio': [['/usr/bin/python3', files('python/interpreter.py'), 'asyncio'], python_environment, [python_installed]],
+    'python': [[python.full_path(), files('python/interpreter.py'), 'threads'], python_environment, [python_installed]],
+    'asyncio': [[python.full_path(), files('python/interpreter.py'), 'asyncio'], python_environment, [python_installed]],
     'go': [[go_installed.full_path() / 'interpreter'], rig_environment, [go_installed]],
     'c': [[c_interpreter.full_path()], rig_environment + {'SIGNAL_SAFE_PROGRESS': '1', 'NO_LEAD': '1'}, [c_interpreter]],
     'node': [['node', '--expose-gc', files('node/interpreter.js')], node_environment, [node_installed]],

@@ -3,6 +3,7 @@ import pathlib
 import re
 import shutil
 import signal
+import sys
 import tempfile
 import unittest
 
@@ -344,7 +345,7 @@ class Python(StandAlone, unittest.TestCase):
 
     def command(self, code):
         code = replaced(code, {"lock.token": "lock.token, stop"})
-        return "/usr/bin/python3", self.write("main.py", PYTHON + code)
+        return sys.executable, self.write("main.py", PYTHON + code)
 
 
 class FastAPI(Service, unittest.TestCase):

@@ -17,9 +17,8 @@ foreach section, package : {'Python': python_installed, 'FastAPI': python_instal
         suite: ['frameworks', 'long'], timeout: 900)
 endforeach
 
-test('mappers_node_go_and_java', find_program('sh'),
-    args: ['-ec', 'bin=$("$0" python=3.12 boto3 pymongo); TEST_PYTHON=$bin/python exec "$@"',
-        files('../../scripts/conda-env'), python.full_path(), files('mappers/recipes.py')],
+test('mappers_node_go_and_java', python,
+    args: files('mappers/recipes.py'),
     env: rig_environment + {'DYNALITE': dynalite.full_path(), 'PYTHONPATH': python_installed.full_path()},
     depends: [python_installed, dynalite],
     suite: ['frameworks', 'long'], timeout: 900)

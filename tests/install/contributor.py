@@ -60,8 +60,8 @@ class SmallProject(unittest.TestCase):
 
 
 class RunTests(SmallProject):
-    copied = ("scripts/run-tests", "scripts/result_record.py", "scripts/check-build", "tests/rig/user_settings.py",
-              "tests/safety.txt", "tests/seconds.txt", "Makefile")
+    copied = ("scripts/run-tests", "scripts/result_record.py", "scripts/check-build", "scripts/toolchains",
+              "tests/rig/user_settings.py", "tests/safety.txt", "tests/seconds.txt", "Makefile")
 
     def setUp(self):
         super().setUp()
@@ -278,7 +278,7 @@ class ReleaseCheck(Committed):
 
 
 class Format(SmallProject):
-    copied = "Makefile", "scripts/check-build"
+    copied = "Makefile", "scripts/check-build", "scripts/toolchains"
 
     def test_a_file_that_git_does_not_track_yet_is_formatted(self):
         self.write("scripts/install-deps", "#!/bin/sh\n").chmod(0o755)
@@ -301,7 +301,7 @@ class Jobs(SmallProject):
 class Checkout(SmallProject):
     def test_a_script_runs_after_a_checkout_with_the_defaults_of_git_for_windows(self):
         output("git", "-C", ROOT, "-c", "core.autocrlf=true", "checkout-index", f"--prefix={self.tree}/",
-               "scripts/check-deps")
+               "scripts/check-deps", "scripts/toolchains")
         self.assertIn("usage:", self.call("scripts/check-deps", "--help", code=64).stderr)
 
 
@@ -310,7 +310,8 @@ class Lint(SmallProject):
 
     def test_a_clone_without_the_history_is_named(self):
         self.call("git", "init")
-        self.assertIn("git fetch --unshallow", self.call("scripts/lint-new", code=1, FENCELOCK_BUILD="build").stderr)
+        self.assertIn("git fetch --unshallow", self.call(sys.executable, "scripts/lint-new", code=1,
+                                                         FENCELOCK_BUILD="build").stderr)
 
 
 class CondaEnv(SmallProject):

@@ -1,7 +1,7 @@
 # What the eye would miss. Each lint also shows that it can fail.
 foreach name : ['layers', 'client_order', 'purity', 'format', 'hosts', 'documentation', 'make_targets', 'versions', 'kits', 'new_files',
     'tested_versions', 'selected', 'public_options', 'risky_calls']
-    test('lint_' + name, find_program('/usr/bin/python3'),
+    test('lint_' + name, python,
         args: [files(name + '.py')],
         env: {
             'FENCELOCK_BUILD': meson.project_build_root(),

@@ -32,10 +32,13 @@ class Dependencies(Case):
                            "id": "echo 1000",
                            "sudo": 'echo "$@"'}.items():
             write_script(path / name, text)
-        watched = {"libuv1-dev", "python3-pip", "npm", "libjna-java", "libjansson-dev", "postgresql"}
-        for language, own in {"python": ["python3-pip"], "node": ["npm"], "java": ["libjna-java"], "go": []}.items():
+        for name, version in {"python3.15": "3.15.0", "node": "26.0.0", "javac": "25"}.items():
+            (path / name).unlink(missing_ok=True)
+            write_script(path / name, f"echo {version}")
+        watched = {"libuv1-dev", "python3-pip", "npm", "default-jdk-headless", "libjansson-dev", "postgresql"}
+        for language in "python", "node", "java", "go":
             said = run(INSTALL, "clients", language, env={"PATH": path}, code=1).stdout  # the mock installs nothing
-            self.assertEqual(set(said.split()) & watched, {"libuv1-dev", *own})
+            self.assertEqual(set(said.split()) & watched, {"libuv1-dev"})
             self.assertNotIn("raft", said)
         self.assertIn('unknown language "ruby"', run(INSTALL, "clients", "ruby", env={"PATH": path}).stderr)
 
@@ -86,6 +89,9 @@ class WithApt(Case):
 
     def test_tools_from_elsewhere_need_no_root(self):
         self.assertEqual(self.install("debian 12"), "install-deps: all dependencies are installed\n")
+
+    def test_clang_19_is_installed_if_no_compiler_is_new_enough(self):
+        self.assertIn("--no-install-recommends clang-19\n", self.install("debian 12", "cc", code=1))
 
     def test_it_names_what_needs_root_and_the_way_without(self):
         self.assertRegex(self.install("debian 12", "ninja", "hiredis", sudo="exit 1", code=1),

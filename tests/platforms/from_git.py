@@ -38,9 +38,8 @@ class FromGit(Case):
         (self.app / "package.json").write_text("{}")
         self.env = {**os.environ, "PKG_CONFIG_LIBDIR": self.libraries_without("raft", "jansson", "cmocka")}
         commit = output("git", "-C", TOP, "rev-parse", "HEAD")
-        # Debian's wheels of setuptools let pip isolate the build as usual, without an index.
-        self.pip = [sys.executable, "-m", "pip", "install", "--no-index", "--find-links", "/usr/share/python-wheels",
-                    "--no-cache-dir", "--target", self.app, f"git+file://{TOP}@{commit}#subdirectory=clients/python"]
+        self.pip = [sys.executable, "-m", "pip", "install", "--no-cache-dir", "--target", self.app,
+                    f"git+file://{TOP}@{commit}#subdirectory=clients/python"]
         self.npm = ["npm", "install", "--allow-git=root", "--prefer-offline", "--no-audit", "--no-fund",
                     f"git+file://{TOP}#{commit}"]
 

@@ -20,6 +20,8 @@ class NoServices(unittest.TestCase):
     def setUp(self):
         self.machine = self.enterContext(Machine(self.enterContext(Site()), "newcomer"))
         shutil.copytree(f"{ROOT}/scripts", self.machine.root / "srv/scripts")
+        for script in "toolchains", "python-env":  # the toolchains are the user's, and bring no service
+            (self.machine.root / "srv/scripts" / script).write_text('#!/bin/sh\n[ "$1" != cc ] || echo cc\n')
         self.machine.boot()
 
     def call(self, *command, code=0):

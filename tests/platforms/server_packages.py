@@ -4,7 +4,7 @@ import shutil
 import sys
 import unittest
 
-from machine import BUILD, Case, output, run
+from machine import BUILD, TOP, Case, output, run
 from rig import Dev
 
 DIST = BUILD / "dist"
@@ -37,8 +37,9 @@ class NewProject(Case):
         self.assertRegex(control.stdout + control.stderr, "install the package fencelock-server.*compose.yaml")
 
     def test_pip(self):
-        output(sys.executable, "-m", "venv", "--without-pip", "--system-site-packages", self.project / "venv")
-        python = self.project / "venv/bin/python"  # with Debian's pip and pytest
+        output(sys.executable, "-m", "venv", self.project / "venv")
+        python = self.project / "venv/bin/python"
+        output(python, "-m", "pip", "install", "--constraint", TOP / "tests/requirements.txt", "pytest")
         output(python, "-m", "pip", "install", "--no-index", "--find-links", DIST, "fencelock", "fencelock-server")
         (self.project / "test_lock.py").write_text(PYTHON)
         self.check([python, "-m", "pytest"], python.with_name("fencelock"), [python, "-m", "pip", "uninstall", "-y"])

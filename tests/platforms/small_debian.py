@@ -116,7 +116,8 @@ class Debian:
         # The tests may run as root, so not even a faulty script may reach this machine's /etc.
         for script in (self.scripts / name for name in ("install-deps", "backports", "arm64-root")):
             script.write_text(script.read_text().replace("/etc/", f"{root}/etc/"))
-        write_script(self.scripts / "check-deps", "")
+        for script in "check-deps", "toolchains", "python-env":
+            write_script(self.scripts / script, "")
         write_script(self.scripts / "without-services", 'exec "$@"')
         self.env = {"PATH": f"{root}/mocks:{path}", "APT_CONFIG": root / "apt.conf", "HOME": root,
                     "DPKG_ADMINDIR": root / "var/lib/dpkg", "PKG_CONFIG_LIBDIR": root}

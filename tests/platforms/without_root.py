@@ -41,7 +41,8 @@ class WithoutRoot(Case):
         cls.tree = offline.clone(cls.home / "clone")
         # The downloads use this user's mirrors and caches.
         (cls.home / "package.json").write_text("{}")
-        output(sys.executable, "-m", "pip", "download", "--dest", cls.home / "wheels", "setuptools==80.9.0")
+        output(sys.executable, "-m", "pip", "download", "--dest", cls.home / "wheels", "--requirement",
+               TOP / "clients/python/build-requirements.txt")
         shutil.copy(TOP / "package.json", cls.home / "wheels")
         output("npm", "install", "--ignore-scripts", "--no-audit", "--cache", cls.home / ".npm",
                cwd=cls.home / "wheels")

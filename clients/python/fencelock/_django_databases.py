@@ -7,7 +7,6 @@ wrapper on the thread's other connections checks each statement before it runs.
 from __future__ import annotations
 
 import contextvars
-import functools
 import re
 import sys
 from importlib import import_module
@@ -72,7 +71,11 @@ def _refuse_replica(alias: str, claimed_aliases: List[str]) -> None:
     if query is None or query.model is None:
         return
     # Use a copy of the context, because a router may record there that later reads must go to the primary.
-    ask = functools.partial(contextvars.copy_context().run, _choice, router.routers, query)
+    context = contextvars.copy_context()
+
+    def ask(question: str) -> Optional[str]:
+        return context.run(_choice, router.routers, query, question)
+
     # raw() always names its database, which it has taken from the routers.
     is_routed = query._db is None or hasattr(query, "raw_query") and ask("db_for_read") == alias
     if not is_routed:

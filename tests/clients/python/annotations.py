@@ -55,7 +55,7 @@ class Types(unittest.TestCase):
     def test_mypy_finds_each_wrong_option_and_no_other(self):
         with tempfile.TemporaryDirectory() as directory:
             pathlib.Path(directory, "program.py").write_text(PROGRAM)
-            said = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--python-version=3.9", "program.py"],
+            said = subprocess.run([sys.executable, "-m", "mypy", "--strict", "program.py"],
                                   cwd=directory, capture_output=True, text=True)
         expected = [(str(number), line.partition("  # ")[2])
                     for number, line in enumerate(PROGRAM.splitlines(), 1) if "  # " in line]

@@ -1,6 +1,6 @@
 """Programs that Nuitka or Cython has compiled are as safe as interpreted ones.
 
-    compiled.py nuitka|cython RELEASE    compiles compiled_program.py, and runs the tests on this release of Python
+    compiled.py nuitka|cython    compiles compiled_program.py, and runs the tests
 """
 import _thread
 import asyncio
@@ -13,7 +13,7 @@ import tempfile
 
 import fencelock
 from case import HERE, Case
-from frameworks.installing import INSTALL_SECONDS, conda, installed
+from frameworks.installing import INSTALL_SECONDS, installed
 from rig import PATIENCE, run
 
 COMPILERS = {"nuitka": ("nuitka==4.4.2", ["-m", "nuitka", "--module", "--lto=no", "--no-pyi-file"]),
@@ -83,15 +83,15 @@ class Compiled(Case):
         self.assertEqual(causes.get(timeout=PATIENCE / 4).name, hold.lost_cause.name)
 
 
-def main(compiler, release):
+def main(compiler):
     pin, arguments = COMPILERS[compiler]
 
     def install(directory):
         python = directory / "bin/python"
-        run(conda(f"python={release}") / "python3", "-m", "venv", directory, timeout=INSTALL_SECONDS)
-        run(python, "-Im", "pip", "install", "--no-compile", pin, "setuptools==79.0.1", timeout=INSTALL_SECONDS)
+        run(sys.executable, "-m", "venv", directory, timeout=INSTALL_SECONDS)
+        run(python, "-Im", "pip", "install", "--no-compile", pin, "setuptools==84.2.1", timeout=INSTALL_SECONDS)
 
-    python = installed(f"{pin.replace('==', '-')}-{release}", [], install) / "bin/python"
+    python = installed(f"{pin.replace('==', '-')}-{sys.implementation.cache_tag}", [], install) / "bin/python"
     with tempfile.TemporaryDirectory() as directory:
         source = shutil.copy(f"{HERE}/compiled_program.py", f"{directory}/program.py")
         run(python, *arguments, source, cwd=directory, env=os.environ | {"CC": "gcc", "CFLAGS": "-O0"},

@@ -1,33 +1,18 @@
 """The package in real servers and with green threads."""
 import gc
-import pathlib
-import shutil
 import subprocess
 import sys
-import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import celery.exceptions
 from case import HERE, Case
-from rig import PATIENCE, Redis, ask_http, free_ports, is_listening, wait_for
+from frameworks.installing import INSTALL_SECONDS, installed
+from rig import PATIENCE, Redis, ask_http, free_ports, is_listening, run, wait_for
 
 import fencelock
 
-APACHE = """
-ServerName localhost
-PidFile pid
-ErrorLog errors
-User nobody
-Group nogroup
-LoadModule mpm_event_module /usr/lib/apache2/modules/mod_mpm_event.so
-LoadModule authz_core_module /usr/lib/apache2/modules/mod_authz_core.so
-LoadModule wsgi_module /usr/lib/apache2/modules/mod_wsgi.so
-Listen {address}
-WSGIPythonHome /usr
-WSGIPythonPath {root}
-WSGIScriptAlias / {root}/hosted.py
-"""
+UWSGI = "pyuwsgi==2.0.31"  # uWSGI as a module. Debian's plugin embeds Debian's Python
 
 
 class Hosts(Case):
@@ -85,24 +70,13 @@ class Hosts(Case):
         self.check_gunicorn("--worker-class=eventlet")
 
     def test_uwsgi(self):
-        self.check_server("uwsgi_python3", "--master", "--processes=2", "--enable-threads", "--die-on-term",
+        def install(directory):  # compiles it
+            run(sys.executable, "-m", "venv", directory, timeout=INSTALL_SECONDS)
+            run(directory / "bin/python", "-Im", "pip", "install", UWSGI, timeout=INSTALL_SECONDS)
+
+        program = installed(f"{UWSGI.replace('==', '-')}-{sys.implementation.cache_tag}", [], install) / "bin/pyuwsgi"
+        self.check_server(program, "--master", "--processes=2", "--enable-threads", "--die-on-term",
                           "--http-socket", self.address, "--wsgi-file=hosted.py")
-
-    def log_of_mod_wsgi(self, setting):
-        root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        root.chmod(0o755)  # Apache's user may be unable to read the source tree
-        shutil.copytree(fencelock.__path__[0], root / "fencelock")
-        shutil.copy(f"{HERE}/hosted.py", root)
-        (root / "httpd.conf").write_text(APACHE.format(address=self.address, root=root) + setting)
-        # Apache signals its whole process group when it stops.
-        self.check_server("setsid", "/usr/sbin/apache2", "-d", root, "-f", "httpd.conf", "-DFOREGROUND")
-        return (root / "errors").read_text()
-
-    def test_mod_wsgi_by_default_takes_locks_and_names_its_setting(self):
-        self.assertIn("set WSGIApplicationGroup %{GLOBAL}", self.log_of_mod_wsgi(""))
-
-    def test_mod_wsgi_with_that_setting_gets_no_warning(self):
-        self.assertNotIn("subinterpreter", self.log_of_mod_wsgi("WSGIApplicationGroup %{GLOBAL}\n"))
 
     def test_a_decorated_view_that_streams_from_a_generator_is_refused(self):
         self.assertEqual(self.output("""

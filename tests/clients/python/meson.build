@@ -6,7 +6,7 @@ test('client_python', python,
     env: cases_environment, depends: python_needs,
     suite: 'clients', protocol: 'exitcode', timeout: 600)
 test('layouts_python', python,
-    args: [layouts_py, '/usr/bin/python3', files('layouts.py')],
+    args: [layouts_py, python.full_path(), files('layouts.py')],
     env: python_environment, depends: python_installed,
     suite: 'clients', protocol: 'exitcode', timeout: 120)
 test('annotations_python', python,
@@ -17,19 +17,16 @@ test('hosts_python', python,
     args: files('hosts.py'),
     env: cases_environment, depends: python_needs,
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600)
-# 3.14.2 ends differently from its neighbours: it never drops the arguments of atexit functions.
-foreach version, package : {'3.9': 'python=3.9', '3.14.2': 'python=3.14.2', '3.15': 'python=3.15',
-    '3.14t': 'python-freethreading=3.14'}
-    test('client_python_' + version, find_program('sh'),
-        args: ['-ec', 'bin=$("$0" @0@); TEST_PYTHON=$bin/python3 exec "$@"'.format(package),
-            files('../../../scripts/conda-env'), python.full_path(), python_cases],
-        env: cases_environment + {'PYTHON_CONTEXT_AWARE_WARNINGS': '0'}, # the tests catch the warnings of other threads
-        depends: python_needs,
-        suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900)
-endforeach
-foreach pair : [['nuitka', '3.10'], ['nuitka', '3.13'], ['cython', '3.13']]
-    test('_'.join(pair), python,
-        args: [files('compiled.py'), pair],
+# conda-forge has no free-threaded build of 3.15 yet.
+test('client_python_free_threaded', find_program('sh'),
+    args: ['-ec', 'bin=$("$0" python-freethreading=3.14); TEST_PYTHON=$bin/python3 exec "$@"',
+        files('../../../scripts/conda-env'), python.full_path(), python_cases],
+    env: cases_environment + {'PYTHON_CONTEXT_AWARE_WARNINGS': '0'}, # the tests catch the warnings of other threads
+    depends: python_needs,
+    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900)
+foreach compiler : ['nuitka', 'cython']
+    test(compiler, python,
+        args: [files('compiled.py'), compiler],
         env: cases_environment, depends: python_needs,
         suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900)
 endforeach

@@ -1,4 +1,4 @@
-"""The package in the kind of subinterpreter that mod_wsgi creates. hosts.py runs mod_wsgi itself."""
+"""The package in the kind of subinterpreter that mod_wsgi creates."""
 import sys
 import textwrap
 

@@ -75,11 +75,11 @@ class Mapping(unittest.TestCase):
             request = getattr(lock_pb2 if path.startswith("Lock") else admin_pb2, f"{path.split('/')[1]}Request")()
             for field in request.DESCRIPTOR.fields:
                 value = {field.TYPE_STRING: "a", field.TYPE_BYTES: b"a"}.get(field.type, 1)
-                if field.message_type and field.label == field.LABEL_REPEATED:
+                if field.message_type and field.is_repeated:
                     getattr(request, field.name).add()
                 elif field.message_type:
                     getattr(request, field.name).SetInParent()
-                elif field.label == field.LABEL_REPEATED:
+                elif field.is_repeated:
                     getattr(request, field.name).append(value)
                 else:
                     setattr(request, field.name, value)

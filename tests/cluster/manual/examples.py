@@ -24,8 +24,8 @@ class Examples(unittest.TestCase):
     def generate(self):
         """Runs the command that the example tells, with another folder to write to."""
         with open(EXAMPLE) as file:
-            told = re.search(r"^    (protoc .*?\.proto)$", file.read(), re.MULTILINE | re.DOTALL).group(1)
-        command = shlex.split(told.replace("\\\\\n", " "))
+            told = re.search(r"^    python3 (-m .*\.proto)$", file.read(), re.MULTILINE).group(1)
+        command = [sys.executable, *shlex.split(told)]
         command = [word.replace("_out=.", "_out=" + self.dir) for word in command]
         subprocess.run(command, cwd=ROOT, check=True)
 

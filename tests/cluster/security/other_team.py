@@ -45,7 +45,7 @@ def requests(message, name, session):
         known = {key: value for key, value in more.items() if key in fields}
         if known == more or "prefix" in known:
             yield {key: value for key, value in (usual | known).items()
-                   if key in fields and (key in known or fields[key].label != fields[key].LABEL_REPEATED)}
+                   if key in fields and (key in known or not fields[key].is_repeated)}
 
 
 def answer_of(stub, method, fields):

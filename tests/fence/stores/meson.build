@@ -41,18 +41,8 @@ foreach name, cases : {
         suite: ['fence', 'long'], timeout: 1800)
 endforeach
 
-# Debian's boto3 and PyMongo are years older than those that most users install.
-test('stores_current_drivers', find_program('sh'),
-    args: ['-ec', 'bin=$("$0" python=3.12 boto3 pymongo); TEST_PYTHON=$bin/python exec "$@"',
-        files('../../../scripts/conda-env'), python.full_path(), '-m', 'unittest', '-v',
-        'store_s3.Helper', 'store_mongodb', 'store_dynamodb.Helper', 'outages'],
-    env: stores_environment,
-    depends: [fencelock_tool, fencelockd, python_installed, dynalite],
-    suite: ['fence', 'long'], timeout: 1800)
-
-test('stores_mappers', find_program('sh'),
-    args: ['-ec', 'bin=$("$0" python=3.12 boto3 mongoengine pynamodb); TEST_PYTHON=$bin/python exec "$@"',
-        files('../../../scripts/conda-env'), python.full_path(), '-m', 'unittest', '-v', 'mappers'],
+test('stores_mappers', python,
+    args: ['-m', 'unittest', '-v', 'mappers'],
     env: stores_environment,
     depends: [python_installed, dynalite],
     suite: ['fence', 'long'], timeout: 1800)

@@ -9,7 +9,7 @@ fenced_go = custom_target('fenced-go',
 
 # The command, what it needs, and its suites.
 players = {
-    'python': [['/usr/bin/python3', files('python/player.py')], [python_installed], ['fence']],
+    'python': [[python.full_path(), files('python/player.py')], [python_installed], ['fence']],
     'go': [[fenced_go.full_path()], [fenced_go], ['fence', 'long']],
 }
 foreach language, player : players

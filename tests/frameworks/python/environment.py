@@ -3,7 +3,7 @@
     environment.py RELEASE COMMAND...    runs the command with that `python` first on PATH, and with PYTHON_RELEASE
 
 RELEASE names a file requirements-RELEASE.txt.
-A test that starts a Bed runs on Debian's Python, which has the rig's modules, and starts `python` itself.
+A test that starts a Bed runs on tests/python, which has the rig's modules, and starts `python` itself.
 """
 import os
 import pathlib

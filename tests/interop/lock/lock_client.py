@@ -3,7 +3,6 @@ Usage: lock_client.py SOLO PROTO_DIR STUB_DIR"""
 import atexit
 import os
 import queue
-import re
 import shutil
 import signal
 import subprocess
@@ -24,15 +23,7 @@ atexit.register(shutil.rmtree, STUBS)
 
 
 def generate():
-    """Debian's grpc_tools do not know "optional" in proto3: they are given what it stands for, as proto/generate
-    does."""
-    os.makedirs(f"{STUBS}/in/fencelock/v1", exist_ok=True)
-    for name in ("lock", "admin"):
-        with open(f"{PROTO}/fencelock/v1/{name}.proto") as source:
-            text = re.sub(r"optional (\w+) (\w+) = (\d+);", r"oneof has_\2 { \1 \2 = \3; }", source.read())
-        with open(f"{STUBS}/in/fencelock/v1/{name}.proto", "w") as target:
-            target.write(text)
-    if protoc.main(["protoc", f"-I{STUBS}/in", f"--python_out={STUBS}", f"--grpc_python_out={STUBS}",
+    if protoc.main(["protoc", f"-I{PROTO}", f"--python_out={STUBS}", f"--grpc_python_out={STUBS}",
                     "fencelock/v1/lock.proto", "fencelock/v1/admin.proto"]) != 0:
         sys.exit("the stubs cannot be generated")
 

@@ -9,6 +9,7 @@ import contextlib
 import json
 import signal
 import subprocess
+import sys
 import threading
 import time
 
@@ -18,8 +19,8 @@ from rig import BUILD, ROOT, Bed, Redis, Server, environment
 
 SOURCES, PLAYERS = f"{ROOT}/tests/cluster/torture/life_cycle/players", f"{BUILD}/tests/cluster/torture/life_cycle"
 COMMANDS = {
-    "python": ["/usr/bin/python3", f"{SOURCES}/player.py", "threads"],
-    "asyncio": ["/usr/bin/python3", f"{SOURCES}/player.py", "asyncio"],
+    "python": [sys.executable, f"{SOURCES}/player.py", "threads"],
+    "asyncio": [sys.executable, f"{SOURCES}/player.py", "asyncio"],
     "node": ["node", f"{SOURCES}/player.js"],
     "java": [*JAVA, "-cp", f"{PLAYERS}/java-player:{JAVA_JARS}", "Player"],
     "go": [f"{PLAYERS}/go-player/player"],

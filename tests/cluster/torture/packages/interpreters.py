@@ -3,6 +3,7 @@ import asyncio
 import collections
 import contextlib
 import signal
+import sys
 import tempfile
 
 from rig import BUILD, ROOT, environment
@@ -12,8 +13,8 @@ JAVA = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 JAVA_JARS = f"{BUILD}/clients/java/package/fencelock.jar:/usr/share/java/jna.jar"
 COMMANDS = {
     "c": [f"{BUILT}/interpreter"],
-    "python": ["/usr/bin/python3", f"{SOURCES}/python/interpreter.py", "threads"],
-    "asyncio": ["/usr/bin/python3", f"{SOURCES}/python/interpreter.py", "asyncio"],
+    "python": [sys.executable, f"{SOURCES}/python/interpreter.py", "threads"],
+    "asyncio": [sys.executable, f"{SOURCES}/python/interpreter.py", "asyncio"],
     "node": ["node", f"{SOURCES}/node/interpreter.js"],
     "java": [*JAVA, "-cp", f"{BUILT}/java/java-tests:{JAVA_JARS}", "Interpreter"],
     "go": [f"{BUILT}/go-installed/interpreter"],

@@ -1,4 +1,4 @@
-"""Debian's setuptools and a newer one build the Python package. The newer one warns of nothing."""
+"""setuptools builds the Python package from the repository, and warns of nothing."""
 import shutil
 import sys
 import unittest
@@ -9,7 +9,7 @@ from machine import TOP, Case, output, write_script
 BUILD_WHEEL = "import setuptools.build_meta as backend; backend.build_wheel('dist')"
 
 
-class NewSetuptools(Case):
+class Setuptools(Case):
     def metadata(self, *python):
         """Builds the wheel as pip does from the repository. from_git.py also compiles the library."""
         top = self.directory()
@@ -28,12 +28,8 @@ class NewSetuptools(Case):
             [name] = (name for name in archive.namelist() if name.endswith("/METADATA"))
             return archive.read(name).decode().splitlines()
 
-    def test_debians(self):
-        self.assertIn("License: Apache-2.0", self.metadata(sys.executable))
-
-    def test_a_newer_one(self):
-        programs = output(TOP / "scripts/conda-env", "python", "setuptools>=84")
-        self.assertIn("License: Apache-2.0", self.metadata(f"{programs}/python", "-W", "error"))
+    def test_the_wheel_has_its_library_and_names_its_licence(self):
+        self.assertIn("License-Expression: Apache-2.0", self.metadata(sys.executable, "-W", "error"))
 
 
 if __name__ == "__main__":
