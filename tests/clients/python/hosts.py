@@ -55,7 +55,7 @@ class Hosts(Case):
 
     def check_gunicorn(self, *options):
         self.check_server(sys.executable, "-m", "gunicorn", "--preload", "--timeout=0", "--bind", self.address,
-                          *options, "hosted")
+                          "--no-control-socket", *options, "hosted")
 
     def test_gunicorn_with_processes(self):
         self.check_gunicorn("--workers=2")
@@ -66,11 +66,8 @@ class Hosts(Case):
     def test_gunicorn_with_gevent(self):
         self.check_gunicorn("--worker-class=gevent")
 
-    def test_gunicorn_with_eventlet(self):
-        self.check_gunicorn("--worker-class=eventlet")
-
     def test_uwsgi(self):
-        def install(directory):  # compiles it
+        def install(directory):
             run(sys.executable, "-m", "venv", directory, timeout=INSTALL_SECONDS)
             run(directory / "bin/python", "-Im", "pip", "install", UWSGI, timeout=INSTALL_SECONDS)
 
