@@ -36,7 +36,7 @@ type PgxDB[Tx PgxTx] interface {
 }
 
 // FencedPgx is like [Fenced], for pgx 5. Only statements that use the given pgx.Tx are protected, so with sqlc, call
-// queries.WithTx(tx). Before Go 1.21, write FencedPgx[pgx.Tx].
+// queries.WithTx(tx).
 func FencedPgx[Tx PgxTx](ctx context.Context, db PgxDB[Tx], lock Grant, work func(context.Context, Tx) error,
 	options ...FenceOption) error {
 	if isNil(db) {

@@ -17,7 +17,7 @@ REQUIRED_IN = {
     "gcc": {"environment.yml": "gcc ="},
     "python": {"environment.yml": "python =", "clients/python/pyproject.toml": 'requires-python = ">=',
                ".github/actions/toolchains/action.yml": 'python-version: "'},
-    "go": {".github/actions/toolchains/action.yml": 'go-version: "'},
+    "go": {"clients/go/go.mod": "\ngo ", ".github/actions/toolchains/action.yml": 'go-version: "'},
     "java": {"environment.yml": "openjdk =", ".github/actions/toolchains/action.yml": 'java-version: "'},
     "node": {"environment.yml": "nodejs =", ".github/actions/toolchains/action.yml": 'node-version: "'},
 }

@@ -32,7 +32,7 @@ GO_LEASE = {
     "internal/pure/lease.go": [
         ("grant_from_answer", "*answer, sent+session", "*answer, clock.Now()+session"),
         ("grant_without_margin", "session.Validity(answer.Waited+answer.Lease)", "answer.Waited+answer.Lease"),
-        ("extension_from_answer", "until = sent + session", "until = clock.Max(sent, clock.Now()) + session"),
+        ("extension_from_answer", "until = sent + session", "until = max(sent, clock.Now()) + session"),
         ("extension_without_margin", "session.Validity(answer.Left)", "answer.Left"),
         ("survives_refused_extension", "l.until = 0", ""),
         ("found_in_any_mode", "held.Mode != part.Mode || held.Limit != part.Limit", "false"),

@@ -13,7 +13,7 @@ from subprocess import PIPE
 
 from clients.conformance.protocol import Interpreter
 from rig import BUILD, Dev, Process, environment, output, run, wait_for, within
-from wine import HERE, TOP, Wine, conda, windows_path
+from wine import HERE, TOP, Wine, windows_path
 
 CLIENTS = TOP / "tests/clients"
 DIST = Path(os.environ.get("DIST") or f"{BUILD}/tests/windows/dist").resolve()
@@ -176,25 +176,6 @@ class Java(NativePackage, Case):
         for _ in range(3):
             self.windows(wine.java, f"-Djna.tmpdir={windows_path(folder)}", *self.app[1:], "lock")
         self.assertEqual(sum(b"fl_client_new" in file.read_bytes() for file in folder.iterdir()), 1)
-
-
-class Go(Package, Case):
-    conformance_settings = {"GATEWAY_ONLY": "1"}
-
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        go = conda("go-nocgo=1.19") / "bin/go"  # current releases need bcryptprimitives.dll, which Wine 8 lacks
-        env = os.environ | {"GOOS": "windows", "CGO_ENABLED": "0", "GOROOT": "", "GOFLAGS": "-buildvcs=false"}
-        cls.app, cls.interpreter = [wine.app / "app.exe"], [wine.app / "interpreter.exe"]
-        interpreter = [CLIENTS / "go/interpreter.go", CLIENTS / "go/block_windows.go"]
-        for program, sources in (cls.app, [HERE / "app.go"]), (cls.interpreter, interpreter):
-            run(go, "build", "-o", *program, *sources, cwd=TOP / "clients/go", env=env, timeout=LONG)
-        run(go, "test", "-c", "-vet=off", "-o", wine.app / "clock.exe", "./internal/clock", cwd=TOP / "clients/go",
-            env=env, timeout=LONG)
-
-    def test_the_clock(self):
-        self.assertIn("PASS: TestNowRuns", self.windows(wine.app / "clock.exe", "-test.v").stdout)
 
 
 class Library(Case):

@@ -31,11 +31,6 @@ test('go_pure', find_program('pure'),
     env: rig_environment,
     depends: [go_package, netbox, fencelock_tool, fencelockd],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 1800)
-test('go_oldest', find_program('oldest'),
-    args: meson.current_build_dir() / 'oldest',
-    env: rig_environment,
-    depends: [fencelock_tool, fencelockd],
-    suite: ['clients', 'long'], protocol: 'exitcode', timeout: 900)
 # All tests of the module, with the examples of `go doc`.
 test('client_go_pure', find_program('env'),
     args: ['-C', meson.project_source_root() / 'clients/go', 'go', 'test', '-count=1', '-vet=off', './...'],

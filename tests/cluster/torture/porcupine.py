@@ -16,7 +16,7 @@ def build():
     """Returns the program. Go downloads Porcupine once."""
     program = os.path.abspath(f"{BUILD}/tests/cluster/porcupine-model")
     if subprocess.run(["env", "GOWORK=off", "go", "build", "-buildvcs=false", "-o", program], cwd=SOURCE).returncode:
-        raise SystemExit("cannot build Porcupine: it needs Go 1.19 or later, and access to a proxy for Go modules")
+        raise SystemExit("cannot build Porcupine: it needs Go 1.27 or later, and access to a proxy for Go modules")
     subprocess.run(["env", "GOWORK=off", "go", "vet", "-buildvcs=false"], cwd=SOURCE, check=True)
     return program
 

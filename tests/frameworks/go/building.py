@@ -18,11 +18,9 @@ PINS = "go.mod", "go.sum"
 
 
 def go(directory, *arguments, **variables):
-    """Debian 12's Go cannot download another toolchain, so conda-forge's does."""
-    program = installing.conda("go-nocgo") / "go"
-    environment = dict(os.environ, GOROOT="", GOTOOLCHAIN=f"{GO}+auto" if installing.NEWEST else GO, GOWORK="off",
+    environment = dict(os.environ, GOTOOLCHAIN=f"{GO}+auto" if installing.NEWEST else GO, GOWORK="off",
                        CC="gcc", CGO_ENABLED="1", GOFLAGS="-buildvcs=false -tags=libsqlite3") | variables
-    return output(program, *arguments, cwd=directory, env=environment, timeout=installing.INSTALL_SECONDS)
+    return output("go", *arguments, cwd=directory, env=environment, timeout=installing.INSTALL_SECONDS)
 
 
 def copy_module(directory, pins, client):
