@@ -13,7 +13,7 @@ from frameworks.installing import node_modules
 from frameworks.java import toolchain
 from frameworks.python.environment import LATEST, environment
 from frameworks.replicas import replaced
-from rig import Bed, Certs, Redis, Server, run, wait_for
+from rig import Bed, Certs, Server, run, wait_for
 
 # Each schedule() prints its token, fails if the file "bug" exists, and lasts for as long as the file "slow" exists.
 # The call that finds the file "stubborn" waits for the stop signal, and then continues as if nothing had happened.
@@ -45,18 +45,6 @@ async def schedule(token):
 async def slow():
     while os.path.exists("slow"):
         print("slow", flush=True), await asyncio.sleep(0.1)
-"""
-# This step catches nothing. It only blocks the event loop, as a computation does, until the loss has arrived.
-REDIS_PY = """
-import os, select, redis.asyncio
-store = redis.asyncio.from_url("redis://%s")
-async def schedule(token):
-    print("scheduling", token, flush=True)
-    await store.incr("jobs")
-    if os.path.exists("stubborn"):
-        os.remove("stubborn"), select.select([asyncio.get_running_loop()._selector], [], [])
-        await store.incr("jobs")
-        print("swallowed", flush=True)
 """
 NODE = """
 import { existsSync, rmSync } from "node:fs";
@@ -364,24 +352,6 @@ class FastAPI(Service, unittest.TestCase):
     def command(self, code):
         self.write("main.py", ASYNCIO + code)
         return environment(LATEST) / "bin/python", "-m", "uvicorn", "main:app", "--port", 0
-
-
-class RedisPy(Replicas, unittest.TestCase):
-    """redis-py sends through asyncio.wait_for(), which can swallow a cancellation before Python 3.12."""
-
-    section = FastAPI.section
-
-    def command(self, code):
-        self.write("main.py", REDIS_PY % self.enterContext(Redis()).address + code)
-        return environment("3.11") / "bin/python", "-m", "uvicorn", "main:app", "--port", 0
-
-    def test_the_old_leader_begins_no_round(self):
-        self.start_two()
-        self.assertEqual(self.rounds_after_a_loss(), 0)
-
-    def test_control_without_its_check_works_beside_its_successor(self):
-        self.start_two(FastAPI.without_check)
-        self.assertGreater(self.rounds_after_a_loss(), 0)
 
 
 class Node(StandAlone, unittest.TestCase):

@@ -9,7 +9,7 @@ test('frameworks_cron', python,
     suite: ['frameworks', 'long'], timeout: 900)
 
 foreach section, package : {'Python': python_installed, 'FastAPI': python_installed, 'Node': node_installed, 'Go': go_pure,
-    'Java': java_package, 'Spring': java_package, 'RedisPy': python_installed, 'Pm2': node_installed}
+    'Java': java_package, 'Spring': java_package, 'Pm2': node_installed}
     test('leader_' + section.to_lower(), python,
         args: [files('leaders.py'), section],
         env: rig_environment,

@@ -6,8 +6,6 @@ and quotas.
         tool("run", "report/1", "--", "true", env=production.environment(bed, "reports"))
 
 The bed's own calls and commands are those of an operator, who has all rights and the same limits."""
-from __future__ import annotations  # the package's tests import the rig on Python 3.9
-
 import contextlib
 import os
 import tempfile

@@ -2,13 +2,11 @@
 
 Few alarms ever fire, so all of them share one timer, which checks once a second for alarms that are due.
 """
-from __future__ import annotations
-
 import os
 import threading
 import time
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Iterator
 
 from ._schedulers import Job
 

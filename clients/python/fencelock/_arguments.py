@@ -2,21 +2,20 @@
 
 Without these conversions, ctypes would silently truncate large numbers and pass None as NULL.
 """
-from __future__ import annotations
-
 import math
 import operator
 import os
 import warnings
+from collections.abc import Iterable
 from datetime import timedelta
-from typing import Any, Iterable, Optional, Tuple, Union
+from typing import Any
 
 from . import _native
 from ._errors import InvalidArgument, InvalidType
 from ._values import NO_PERMITS, Member, Omitted
 
-Path = Union[str, "os.PathLike[str]"]
-Seconds = Union[float, timedelta]
+Path = str | os.PathLike[str]
+Seconds = float | timedelta
 UINT32_MAX = 2 ** 32 - 1
 TOKEN_MAX = 2 ** 53 - 1
 
@@ -38,11 +37,11 @@ def text(value: Any, field: str) -> bytes:
     return data
 
 
-def optional_text(value: object, field: str) -> Optional[bytes]:
+def optional_text(value: object, field: str) -> bytes | None:
     return None if value is None else text(value, field)
 
 
-def endpoint_list(value: object) -> Optional[bytes]:
+def endpoint_list(value: object) -> bytes | None:
     if hasattr(value, "encode") or isinstance(value, bytes) or not isinstance(value, Iterable):
         return optional_text(value, "endpoints")
     joined = b",".join(text(endpoint, "endpoints") for endpoint in value)
@@ -61,7 +60,7 @@ def count(value: Any, field: str, least: int = 0, most: int = UINT32_MAX) -> int
     return number
 
 
-def pool_size(value: Optional[int]) -> int:
+def pool_size(value: int | None) -> int:
     """Converts the option `permits`. The C library reads 0 as an ordinary lock, but a caller who has computed 0 expects
     that nobody is admitted.
     """
@@ -73,7 +72,7 @@ def pool_size(value: Optional[int]) -> int:
     return count(value, "permits")
 
 
-def taken_permits(value: Optional[int]) -> int:
+def taken_permits(value: int | None) -> int:
     """Converts the option `take` for the C library.
 
     The library would treat 0 as one permit, so an explicit 0 becomes a number that the library rejects as too large.
@@ -106,11 +105,11 @@ def milliseconds(value: Seconds, field: str) -> int:
     return math.ceil(time * 1000)
 
 
-def wait_milliseconds(value: Optional[Seconds]) -> int:
+def wait_milliseconds(value: Seconds | None) -> int:
     return _native.WAIT_FOREVER if value is None or value in (math.inf, timedelta.max) else milliseconds(value, "wait")
 
 
-def lease_milliseconds(value: Optional[Seconds]) -> int:
+def lease_milliseconds(value: Seconds | None) -> int:
     """Converts the option `lease` to milliseconds, or to 0 if it is None.
 
     Any other value becomes at least 1, because the C library treats 0 as "no lease", and that lock would end with the
@@ -121,7 +120,7 @@ def lease_milliseconds(value: Optional[Seconds]) -> int:
     return 0 if value is None else max(milliseconds(value, "lease"), 1)
 
 
-def member_list(names: object, shared: bool, permits: Optional[int]) -> Tuple[Member, ...]:
+def member_list(names: object, shared: bool, permits: int | None) -> tuple[Member, ...]:
     """Converts the names that were passed to lock_all() into Members.
 
     Rejects a string, which would be split into letters, and a dictionary, whose values would be ignored.
@@ -135,13 +134,13 @@ def member_list(names: object, shared: bool, permits: Optional[int]) -> Tuple[Me
     return members
 
 
-def native_mode(shared: bool, permits: Optional[int]) -> int:
+def native_mode(shared: bool, permits: int | None) -> int:
     if shared and permits:
         warnings.warn("`shared` has no effect on a lock with `permits`", RuntimeWarning)
     return 3 if permits else 2 if flag(shared, "shared") else 1
 
 
-def native_members(members: Tuple[Member, ...]) -> Any:
+def native_members(members: tuple[Member, ...]) -> Any:
     array = (_native.SetMember * len(members))()
     for native, member in zip(array, members):
         native.name, native.limit = text(member.name, "name"), pool_size(member.permits)

@@ -1,9 +1,7 @@
 """Wraps one asynchronous call to the C library."""
-from __future__ import annotations
-
 from ctypes import byref, c_void_p
 from itertools import starmap
-from typing import Any, List, Optional
+from typing import Any
 
 from . import _native, _thread_state
 from ._errors import CLOSED, error_from
@@ -21,7 +19,7 @@ class Call(Flag):
     """
 
     info = ErrorInfo()  # The call's error. Its code stays 0 unless the call fails.
-    pipe: Optional[OfferPipe] = None  # The pipe that announces the answer to an event loop, while the call is pending.
+    pipe: OfferPipe | None = None  # The pipe that announces the answer to an event loop, while the call is pending.
     _may_follow_close = False
 
     def __init__(self, target: Handle):
@@ -34,7 +32,7 @@ class Call(Flag):
         Such a function invokes the callback only if it returns 0. Otherwise the call finishes immediately.
         """
         info = ErrorInfo()
-        codes: List[int] = []
+        codes: list[int] = []
         call = [(self.target, *arguments, callback, self.number, byref(info))]
         try:
             _native.handlers[self.number] = self
@@ -58,7 +56,7 @@ class Call(Flag):
         """Fetches the answer from the library. The event loop calls it after reading this call's number from the pipe.
         """
         info = ErrorInfo()
-        codes: List[int] = []
+        codes: list[int] = []
         try:
             codes.extend(starmap(lib.fl_take_offer, [(*self._offer, byref(info))]))
             self._end_unless_pending(codes, info)
@@ -67,7 +65,7 @@ class Call(Flag):
                 self._end_unless_pending(codes, info)
             raise
 
-    def _end_unless_pending(self, codes: List[int], info: ErrorInfo) -> None:
+    def _end_unless_pending(self, codes: list[int], info: ErrorInfo) -> None:
         if codes == [0]:
             return
         if info.code < 0:
@@ -102,7 +100,7 @@ class Call(Flag):
         self.pipe = None
         self.set()
 
-    def on_done(self, code: int, _result: Optional[int], error: Any) -> None:
+    def on_done(self, code: int, _result: int | None, error: Any) -> None:
         if not self._may_follow_close:
             _thread_state.keep()
         if code < 0:
@@ -123,6 +121,6 @@ class Query(Call):
         self.result = Handle()
         self.result.free_with(free)
 
-    def on_done(self, code: int, result: Optional[int], error: Any) -> None:
+    def on_done(self, code: int, result: int | None, error: Any) -> None:
         self.result.pointer.value = result
         super().on_done(code, result, error)

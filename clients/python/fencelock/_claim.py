@@ -1,7 +1,7 @@
 """Implements claim(), which fences a transaction that the application commits."""
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Optional, Protocol, Sequence, Union
+import inspect
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from typing import Any, LiteralString, Protocol
 
 from ._arguments import Seconds, wrong_type
 from ._claim_connections import async_connection, blocking_connection, django_connection, refuse_pool
@@ -12,11 +12,7 @@ from ._fence_sqlalchemy import claim_in_session
 from ._fence_stores import store_named
 from ._fenced import kinds_of
 from ._session_claims import note_in_transaction
-from ._signatures import mark_as_coroutine_function
 from ._unused import Unused
-
-if TYPE_CHECKING:
-    from typing_extensions import LiteralString  # psycopg's execute() is annotated to accept only a LiteralString.
 
 
 class Session(Protocol):
@@ -37,9 +33,9 @@ class AlchemyConnection(Protocol):
     def exec_driver_sql(self) -> object: ...
 
 
-def claim(execute: Union[Session, Connection, AlchemyConnection, Callable[[LiteralString], object]],
-          lock: Union[Grant, Sequence[Grant]], store: Optional[str] = None, resource: Optional[str] = None, *,
-          wait: Optional[Seconds] = None) -> None:
+def claim(execute: Session | Connection | AlchemyConnection | Callable[[LiteralString], object],
+          lock: Grant | Sequence[Grant], store: str | None = None, resource: str | None = None, *,
+          wait: Seconds | None = None) -> None:
     """Fences a transaction that you or your framework manage.
 
     It records the lock's token in the database, or raises LockLost if a later holder has already recorded a higher
@@ -75,19 +71,19 @@ def claim(execute: Union[Session, Connection, AlchemyConnection, Callable[[Liter
     run_blocking(lambda at_once: fence.join(store_named(store or vendor, "store"), at_once), _refusing_query(function))
 
 
-@mark_as_coroutine_function
+@inspect.markcoroutinefunction
 def claim_async(
-        execute: Union[Session, Connection, AlchemyConnection, Callable[[LiteralString], Awaitable[object]]],
-        lock: Union[Grant, Sequence[Grant]], store: Optional[str] = None, resource: Optional[str] = None, *,
-        wait: Optional[Seconds] = None) -> Coroutine[Any, Any, None]:
+        execute: Session | Connection | AlchemyConnection | Callable[[LiteralString], Awaitable[object]],
+        lock: Grant | Sequence[Grant], store: str | None = None, resource: str | None = None, *,
+        wait: Seconds | None = None) -> Coroutine[Any, Any, None]:
     """Like fencelock.claim(), for an AsyncSession or an asynchronous SQLAlchemy, psycopg 3 or asyncpg connection.
     For other drivers, pass a function that awaits one SQL statement and returns the driver's result."""
     unused = Unused(lock, "fencelock.aio.claim() protects nothing without `await`")
     return _claim_async(execute, lock, store, resource, wait, unused)
 
 
-async def _claim_async(execute: Any, lock: Union[Grant, Sequence[Grant]], store: Optional[str],
-                       resource: Optional[str], wait: Optional[Seconds], unused: Unused) -> None:
+async def _claim_async(execute: Any, lock: Grant | Sequence[Grant], store: str | None,
+                       resource: str | None, wait: Seconds | None, unused: Unused) -> None:
     unused.dismiss()
     refuse_pool(execute)
     if (session := _async_session(execute)) is not None:

@@ -2,10 +2,9 @@
 
 The program then need not pass a function of its own, which might fail to run them.
 """
-from __future__ import annotations
-
+from collections.abc import Callable
 from functools import partial
-from typing import Any, Callable, Optional, Tuple
+from typing import Any
 
 from ._errors import InvalidType
 from ._fence_connections import alchemy_execute
@@ -19,7 +18,7 @@ _POOLS = {"sqlalchemy.Engine", "sqlalchemy.AsyncEngine", "sqlalchemy.sessionmake
           "psycopg_pool.BasePool", "psycopg2.AbstractConnectionPool", "asyncpg.Pool", "django.ConnectionHandler"}
 
 
-def blocking_connection(given: Any) -> Optional[Tuple[Callable[[str], object], str]]:
+def blocking_connection(given: Any) -> tuple[Callable[[str], object], str] | None:
     """Returns a function that runs one statement on the connection `given`, and the name of its store.
 
     Returns None if `given` is not a synchronous connection of a known driver.
@@ -36,7 +35,7 @@ def blocking_connection(given: Any) -> Optional[Tuple[Callable[[str], object], s
     return None
 
 
-def async_connection(given: Any) -> Optional[Tuple[Execute, str]]:
+def async_connection(given: Any) -> tuple[Execute, str] | None:
     for kind in kinds_of(given):
         if kind == "sqlalchemy.AsyncConnection":
             return partial(alchemy_execute, given), given.dialect.name

@@ -4,14 +4,13 @@ A router can send a read to a replica, which may not have the last holder's comm
 It can also send a write to a second database, which no claim protects. Neither shows in the application's code, so a
 wrapper on the thread's other connections checks each statement before it runs.
 """
-from __future__ import annotations
-
 import contextvars
 import re
 import sys
+from collections.abc import Callable
 from importlib import import_module
 from types import FrameType
-from typing import Any, Callable, List, Optional
+from typing import Any
 
 from ._errors import FenceError
 
@@ -43,7 +42,7 @@ def watch_other_databases(connection: Any) -> Claimed:
     return claimed
 
 
-def _marks(connection: Any) -> List[Claimed]:
+def _marks(connection: Any) -> list[Claimed]:
     return [entry[1] for entry in connection.run_on_commit if isinstance(entry[1], Claimed)]
 
 
@@ -63,7 +62,7 @@ def _check(execute: Callable[..., Any], sql: Any, parameters: Any, many: bool, c
     return execute(sql, parameters, many, context)
 
 
-def _refuse_replica(alias: str, claimed_aliases: List[str]) -> None:
+def _refuse_replica(alias: str, claimed_aliases: list[str]) -> None:
     """Raises FenceError if a router has sent the running query to `alias`, although its model is written to a claimed
     database. A query that names its database with using() has chosen it on purpose.
     """
@@ -73,7 +72,7 @@ def _refuse_replica(alias: str, claimed_aliases: List[str]) -> None:
     # Use a copy of the context, because a router may record there that later reads must go to the primary.
     context = contextvars.copy_context()
 
-    def ask(question: str) -> Optional[str]:
+    def ask(question: str) -> str | None:
         return context.run(_choice, router.routers, query, question)
 
     # raw() always names its database, which it has taken from the routers.
@@ -92,7 +91,7 @@ def _refuse_replica(alias: str, claimed_aliases: List[str]) -> None:
                          "with using()", reason="OTHER_DATABASE")
 
 
-def _choice(routers: List[Any], query: Any, question: str) -> Optional[str]:
+def _choice(routers: list[Any], query: Any, question: str) -> str | None:
     """Returns the database that the first router names, or None. Returns "" if a router raises, as it may to forbid
     writes.
     """
@@ -105,7 +104,7 @@ def _choice(routers: List[Any], query: Any, question: str) -> Optional[str]:
 
 def _running_query() -> Any:
     """Returns the QuerySet that runs the current statement, or None. Django does not pass it to a wrapper."""
-    frame: Optional[FrameType] = sys._getframe()
+    frame: FrameType | None = sys._getframe()
     while frame is not None:
         if frame.f_globals.get("__name__") == "django.db.models.query":
             owner = frame.f_locals.get("self")

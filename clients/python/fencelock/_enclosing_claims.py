@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import sys
 import threading
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Iterator, Optional, Tuple
+from typing import TYPE_CHECKING, Any
 
 from ._context import WorkVariable
 
@@ -30,10 +31,10 @@ class _Block:
     runner: object  # The thread or task that runs the block, or None once the block has ended.
 
 
-_blocks: WorkVariable[Tuple[_Block, ...]] = WorkVariable("enclosing_claims", default=())
+_blocks: WorkVariable[tuple[_Block, ...]] = WorkVariable("enclosing_claims", default=())
 
 
-def open_blocks() -> Tuple[_Block, ...]:
+def open_blocks() -> tuple[_Block, ...]:
     # Skip blocks that have ended: a task can outlive the blocks whose context it inherited.
     return tuple(block for block in _blocks.get() if block.runner)
 
@@ -50,7 +51,7 @@ def enclosing(fence: Fence, database: object) -> Iterator[None]:
         block.runner = None
 
 
-def conflict_of(fence: Fence) -> Optional[Claim]:
+def conflict_of(fence: Fence) -> Claim | None:
     """Returns a claim of `fence` that conflicts with an enclosing block on another connection to the same database, or
     None.
     """
@@ -82,11 +83,11 @@ def _compete(inner: Fence, outer: Fence) -> bool:
     return False
 
 
-def _locate(connection: Any) -> Tuple[object, Optional[Tuple[object, ...]]]:
+def _locate(connection: Any) -> tuple[object, tuple[object, ...] | None]:
     """Returns the driver's underlying connection, and the address of its database, or None if the address is unknown.
     """
     driver = connection
-    address: Optional[Tuple[object, ...]] = None
+    address: tuple[object, ...] | None = None
     connection = getattr(connection, "sync_connection", connection)
     if hasattr(connection, "exec_driver_sql"):  # SQLAlchemy
         url = connection.engine.url

@@ -1,12 +1,10 @@
 """The package's exceptions. Like built-in exceptions, they can be created from a message, copied and pickled."""
-from __future__ import annotations
-
-from typing import Any, Dict, List, Literal, Optional, Type, Union
+from typing import Any, Literal
 
 from . import _native
 from ._values import Holder, LostCause
 
-Info = Union[str, _native.ErrorInfo]
+Info = str | _native.ErrorInfo
 # The outcome of a fenced transaction. When outcomes are combined, the one that is later in this list wins.
 Commit = Literal["not_committed", "unknown", "committed"]
 CLOSED, STALE, CONFLICT, FORKED = -14, -19, -28, -29
@@ -36,7 +34,7 @@ class LockTimeout(Error):
 
     code = -15
 
-    def __init__(self, info: Info = "", *, holder: Optional[Holder] = None, **details: Any):
+    def __init__(self, info: Info = "", *, holder: Holder | None = None, **details: Any):
         super().__init__(info, **details)
         if isinstance(info, _native.ErrorInfo) and (info.holder.token or info.holder.fast_token.value):
             holder = Holder._from(info.holder)
@@ -56,7 +54,7 @@ class LockLost(Error):
 
     code, reason = -20, "LOST"
 
-    def __init__(self, info: Info = "", *, cause: Optional[LostCause] = None, commit: Commit = "unknown",
+    def __init__(self, info: Info = "", *, cause: LostCause | None = None, commit: Commit = "unknown",
                  **details: Any):
         super().__init__(info, **details)
         self.cause, self.commit = cause, commit
@@ -67,7 +65,7 @@ class LostAfterCommit(Error):
 
     reason = "LOST_AFTER_COMMIT"
 
-    def __init__(self, info: Info = "", *, cause: Optional[LostCause] = None, **details: Any):
+    def __init__(self, info: Info = "", *, cause: LostCause | None = None, **details: Any):
         super().__init__(info, **details)
         self.cause = cause
 
@@ -115,7 +113,7 @@ class ClientClosed(Error, ValueError):
     code, reason = CLOSED, "CLOSED"
 
 
-_CLASSES: Dict[int, Type[Error]] = {
+_CLASSES: dict[int, type[Error]] = {
     -2: InvalidArgument, -8: Unavailable, CLOSED: ClientClosed, -15: LockTimeout, -16: Unavailable,
     -17: PermissionDenied, -19: LockLost, -20: LockLost, -21: LockLost, -25: LockTimeout, -26: Unavailable,
     -27: Unavailable, -30: PermissionDenied, -31: PermissionDenied, -32: Superseded}
@@ -125,9 +123,11 @@ def error_from(info: _native.ErrorInfo) -> Error:
     return _CLASSES.get(info.code, Error)(info)
 
 
-def errors_in(error: Any) -> List[Any]:
+def errors_in(error: Any) -> list[Any]:
     """Returns the exceptions inside an exception group (as from asyncio.TaskGroup), or else a list of just `error`."""
-    return [each for part in error.exceptions for each in errors_in(part)] if _is_group(error) else [error]
+    if isinstance(error, BaseExceptionGroup):
+        return [each for part in error.exceptions for each in errors_in(part)]
+    return [error]
 
 
 def refuse_inner_finish(name: str, error: Any) -> None:
@@ -140,7 +140,7 @@ def refuse_inner_finish(name: str, error: Any) -> None:
 
 
 def _cut_short(name: str, error: Any) -> Any:
-    if _is_group(error):
+    if isinstance(error, BaseExceptionGroup):
         return error.derive([_cut_short(name, part) for part in error.exceptions])
     if not isinstance(error, LostAfterCommit):
         return error
@@ -149,13 +149,6 @@ def _cut_short(name: str, error: Any) -> Any:
                     cause=error.cause, commit="committed")
     lost.__cause__ = error
     return lost
-
-
-def _is_group(error: object) -> bool:
-    """Returns whether `error` is an exception group. It compares class names, because before Python 3.11 the class
-    comes from a separate package.
-    """
-    return any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__)
 
 
 def forked(what: str) -> Error:

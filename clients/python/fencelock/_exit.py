@@ -4,15 +4,14 @@ A native thread that calls into an exiting interpreter can crash the process, wh
 safely. An atexit function therefore sends each callback thread into a Python function that never returns. That function
 keeps running the callbacks, because later atexit functions can still use their locks.
 """
-from __future__ import annotations
-
 import atexit
 import contextlib
 import ctypes
 import queue
 import sys
 import threading
-from typing import Any, Callable, Dict, List
+from collections.abc import Callable
+from typing import Any
 
 from . import _native
 from ._call import Call
@@ -26,8 +25,8 @@ _POLL_SECONDS = 0.002
 _dispatch = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("fl_client_dispatch", lib))
 is_exiting = False
 # Keeps the connections alive during the exit. A garbage-collected connection would close, which causes callbacks.
-_kept: List[Connection] = []
-_adoptions: Dict[Handle, _Adoption] = {}
+_kept: list[Connection] = []
+_adoptions: dict[Handle, _Adoption] = {}
 
 
 class _Adoption(Call):
@@ -79,7 +78,7 @@ class _ReleaseLocks:
     destructor, they expire after the TTL."""
 
     def __init__(self) -> None:
-        self._handlers: Dict[int, Any] = _native.handlers
+        self._handlers: dict[int, Any] = _native.handlers
         self._lib, self._pointer = lib, ctypes.c_void_p
 
     def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:

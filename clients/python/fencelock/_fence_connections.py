@@ -1,10 +1,8 @@
 """What a driver's connection can tell without a round trip. This module imports no driver."""
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from importlib import import_module
-from typing import Any, Dict, Union
+from typing import Any
 
 PQTRANS_INTRANS, PQTRANS_INERROR = 2, 3  # libpq's states for an open transaction, and for an aborted one.
 PSYCOPG2_READY = 1  # psycopg 2's status for a connection without a transaction.
@@ -17,7 +15,7 @@ class Bound:
     """
 
     text: str
-    values: Dict[str, object]
+    values: dict[str, object]
 
 
 def has_postgresql_transaction(connection: Any) -> bool:
@@ -50,7 +48,7 @@ def wants_parameters(connection: Any) -> bool:
     return hasattr(connection, "exec_driver_sql") and connection.dialect.driver == "asyncpg"
 
 
-def alchemy_execute(connection: Any, statement: Union[str, Bound]) -> Any:
+def alchemy_execute(connection: Any, statement: str | Bound) -> Any:
     """Runs a statement on a SQLAlchemy connection. Await the result if the connection is asynchronous."""
     if isinstance(statement, Bound):
         return connection.execute(import_module("sqlalchemy").text(statement.text), statement.values)

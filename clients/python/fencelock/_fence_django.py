@@ -1,9 +1,8 @@
 """Fenced transactions in Django."""
-from __future__ import annotations
-
+from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib import import_module
-from typing import Any, Iterator
+from typing import Any
 
 from ._django_databases import watch_other_databases
 from ._errors import FenceError

@@ -3,11 +3,10 @@
 Autocommit is turned off during the work. If the work ends the transaction early, its later writes can therefore still
 be rolled back.
 """
-from __future__ import annotations
-
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from typing import Any, Callable, Iterator
+from typing import Any
 
 from ._errors import FenceError
 from ._fence import Fence, MysqlStart, in_transaction
@@ -100,8 +99,7 @@ class _PyMySQLTransaction:
 
 @contextmanager
 def sqlite3_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
-    # This attribute exists since Python 3.12. If it is False, a transaction is always open.
-    autocommit = getattr(connection, "autocommit", None)
+    autocommit = connection.autocommit  # If it is False, a transaction is always open.
     if connection.in_transaction and autocommit is not False:
         raise in_transaction()
     if isinstance(autocommit, bool):

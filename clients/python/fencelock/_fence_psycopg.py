@@ -12,14 +12,13 @@ COMMIT.
 psycopg must not prepare the fence's statements, because behind a connection pooler the next transaction may run in a
 different server session.
 """
-from __future__ import annotations
-
+from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from importlib import import_module
 from operator import attrgetter
 from selectors import EVENT_READ, DefaultSelector
-from typing import Any, AsyncIterator, Callable, Generator, Iterator, List
+from typing import Any
 
 from ._fence import Fence, run_blocking
 from ._fence_connections import PQTRANS_INERROR, PQTRANS_INTRANS, is_in_pipeline
@@ -59,7 +58,7 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
             _send_together(connection, check.encode(), b"COMMIT")
 
     execute: Callable[[str], None] = partial(psycopg_execute, connection)
-    errors: List[BaseException] = []
+    errors: list[BaseException] = []
     require_idle(connection)
     pipelines = _can_use_pipelines(connection)
     transaction = import_module("psycopg").Transaction(connection)
@@ -117,7 +116,7 @@ def _can_use_pipelines(connection: Any) -> bool:
 def _send_together(connection: Any, *statements: bytes) -> None:
     """Sends the statements in one write, waits for all answers, and raises the first error."""
     psycopg, pgconn = import_module("psycopg"), connection.pgconn
-    errors: List[Exception] = []
+    errors: list[Exception] = []
 
     # At Ctrl-C, wait() cancels the running statement and finishes this generator, so the connection stays usable.
     def exchange() -> Generator[Any, Any, None]:
@@ -158,7 +157,7 @@ def _can_send_with_commit(connection: Any) -> bool:
 
 
 @contextmanager
-def _deferring_error_of_commit(connection: Any, errors: List[BaseException]) -> Iterator[None]:
+def _deferring_error_of_commit(connection: Any, errors: list[BaseException]) -> Iterator[None]:
     """Raises only the check's error, which leaves the transaction aborted. Any other error may be the COMMIT's. It goes
     into `errors`, so that the fence neither translates it nor reports that nothing was committed.
     """

@@ -3,12 +3,11 @@
 Each function takes `limit_ms`, the longest wait for a fence row. With None, it sets no limit, and a timeout of the
 application's own stays the driver's error.
 """
-from __future__ import annotations
-
 import re
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Awaitable, Callable, Dict, List, Optional, Sequence
+from typing import Any
 
 from ._errors import Commit, FenceError, InvalidArgument, LockLost
 from ._fence_connections import Bound
@@ -57,13 +56,13 @@ def no_kit(store: Store) -> FenceError:
     return FenceError(message, reason="NO_KIT")
 
 
-async def send_to_postgresql(execute: Execute, claims: List[Claim], frame: Frame, binds: bool,
-                             limit_ms: Optional[int]) -> bool:
+async def send_to_postgresql(execute: Execute, claims: list[Claim], frame: Frame, binds: bool,
+                             limit_ms: int | None) -> bool:
     """Sends the claims as the elements of one array, which PostgreSQL evaluates in order. That works with every kit.
 
     Add no other statement to the text. Pgpool-II would miss the claim's write, and send later reads to a standby.
     """
-    values: Dict[str, object] = {}
+    values: dict[str, object] = {}
     calls = []
     for number, own in enumerate(claims):
         resource, token = POSTGRESQL.literal(own.resource), f"{own.token:d}"
@@ -92,7 +91,7 @@ async def send_to_postgresql(execute: Execute, claims: List[Claim], frame: Frame
     return True
 
 
-async def send_to_mysql(execute: Execute, claims: List[Claim], step: str, limit_ms: Optional[int]) -> bool:
+async def send_to_mysql(execute: Execute, claims: list[Claim], step: str, limit_ms: int | None) -> bool:
     """Calls fencelock_claim_all(), whose comment explains `step`. Returns False, and has done nothing, if the kit is
     older than that procedure, or the user may not call it.
     """
@@ -114,8 +113,8 @@ async def send_to_mysql(execute: Execute, claims: List[Claim], step: str, limit_
     return True
 
 
-async def send_each(store: Store, execute: Execute, claims: List[Claim], template: str,
-                    limit_ms: Optional[int]) -> bool:
+async def send_each(store: Store, execute: Execute, claims: list[Claim], template: str,
+                    limit_ms: int | None) -> bool:
     """Sends one statement for each claim: to SQLite, which has no round trips, or to an older kit in MySQL."""
     async def send_all() -> None:
         for own in claims:
@@ -144,8 +143,8 @@ async def send_each(store: Store, execute: Execute, claims: List[Claim], templat
     return True
 
 
-async def _explain(store: Store, execute: Execute, suspects: List[Claim], error: Exception,
-                   limit_ms: Optional[int]) -> None:
+async def _explain(store: Store, execute: Execute, suspects: list[Claim], error: Exception,
+                   limit_ms: int | None) -> None:
     """Raises the package's error for a failed statement, if there is one. One of `suspects` has caused it."""
     if not suspects:
         return

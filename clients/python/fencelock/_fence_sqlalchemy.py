@@ -1,11 +1,10 @@
 """Fenced transactions in SQLAlchemy 1.4 and 2."""
-from __future__ import annotations
-
 import warnings
+from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from importlib import import_module
-from typing import Any, AsyncIterator, Iterator, Optional
+from typing import Any
 
 from ._errors import FenceError
 from ._fence import Fence, FenceWarning, MysqlStart, in_transaction, replacing, transaction_ended
@@ -100,7 +99,7 @@ async def async_scoped_session_transaction(current_session: Any, fence: Fence) -
         yield session
 
 
-def claim_in_session(session: Any, fence: Fence, store: Optional[str]) -> None:
+def claim_in_session(session: Any, fence: Fence, store: str | None) -> None:
     claims = _claims_for(session, fence)
     if (session.dirty or session.deleted) and not claims.covers(fence):
         raise FenceError("the session has changed or deleted objects before the claim, which could overwrite the "

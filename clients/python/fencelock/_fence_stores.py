@@ -4,11 +4,9 @@ of database drivers.
 So that every driver can run them, the statements have no parameters, contain no characters that drivers treat as
 placeholders, and return no result that must be read.
 """
-from __future__ import annotations
-
 import pkgutil
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Callable, List, Optional, Tuple
 
 from ._errors import InvalidArgument, InvalidType
 
@@ -30,21 +28,21 @@ class Store:
     set_limit: str
     restore_limit: str
     code_of: Callable[[BaseException], object]
-    stale: Tuple[str, ...]
-    no_kit: Tuple[str, ...]
-    ended: Tuple[str, ...]
-    blocked: Tuple[str, ...]
+    stale: tuple[str, ...]
+    no_kit: tuple[str, ...]
+    ended: tuple[str, ...]
+    blocked: tuple[str, ...]
     remedy: str  # The advice in the message about a claim that waits for a paused holder.
 
     @property
     def table(self) -> str:
         return "fencelock.fence" if self is POSTGRESQL else "fencelock_fence"
 
-    def reports(self, error: BaseException, codes: Tuple[str, ...]) -> bool:
+    def reports(self, error: BaseException, codes: tuple[str, ...]) -> bool:
         return any(str(self.code_of(each)).startswith(codes) for each in unwrapped(error))
 
 
-def unwrapped(error: BaseException) -> List[BaseException]:
+def unwrapped(error: BaseException) -> list[BaseException]:
     """Returns `error` and all exceptions that it wraps, since an ORM wraps the driver's error.
 
     It does not follow __context__, which can be the refusal of an earlier attempt.
@@ -114,7 +112,7 @@ SQLITE = Store(
     remedy="End the process that has the write lock: SQLite never ends a paused transaction")
 
 
-def store_named(vendor: Optional[str], field: str = "database") -> Store:
+def store_named(vendor: str | None, field: str = "database") -> Store:
     if vendor is None:
         raise InvalidType(f"{field} is missing: pass postgresql, mysql or sqlite", field=field)
     store = {"postgresql": POSTGRESQL, "mysql": MYSQL, "mariadb": MYSQL, "sqlite": SQLITE}.get(vendor)

@@ -1,8 +1,7 @@
 """fenced(), which chooses how to run the transaction from the type of the driver's object. It imports no driver."""
-from __future__ import annotations
-
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, ExitStack, contextmanager
-from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Union
+from typing import Any
 
 from . import _fence_drivers as drivers
 from . import _fence_psycopg as psycopg
@@ -17,7 +16,7 @@ Begin = Callable[[Any, Fence], Any]
 
 # The function that runs a fenced transaction, for each kind of synchronous database object. The key is the package and
 # name of the object's class, or of one of its base classes.
-_SYNC: Dict[str, Begin] = {
+_SYNC: dict[str, Begin] = {
     "psycopg2.connection": drivers.psycopg2_transaction,
     "psycopg.Connection": psycopg.psycopg_transaction,
     "pymysql.Connection": drivers.pymysql_transaction,
@@ -30,7 +29,7 @@ _SYNC: Dict[str, Begin] = {
     "sqlalchemy.sessionmaker": alchemy.sessionmaker_transaction,
     "sqlalchemy.scoped_session": alchemy.scoped_session_transaction,
 }
-_ASYNC: Dict[str, Begin] = {
+_ASYNC: dict[str, Begin] = {
     "psycopg.AsyncConnection": psycopg.psycopg_async_transaction,
     "sqlalchemy.AsyncEngine": alchemy.async_engine_transaction,
     "sqlalchemy.AsyncConnection": alchemy.async_transaction,
@@ -63,8 +62,8 @@ class fenced:
               client's TTL inside Django's atomic().
     """
 
-    def __init__(self, database: Any, lock: Union[Grant, Sequence[Grant]], resource: Optional[str] = None, *,
-                 wait: Optional[Seconds] = None):
+    def __init__(self, database: Any, lock: Grant | Sequence[Grant], resource: str | None = None, *,
+                 wait: Seconds | None = None):
         self._database, self._lock, self._resource, self._wait = database, lock, resource, wait
         self._kind = _kind_of(database)
         self._unused, self._is_open = Unused(lock, "fenced() protects nothing without `with`"), False
@@ -76,7 +75,7 @@ class fenced:
             self._stack = stack.pop_all()
         return entered
 
-    def __exit__(self, *failure: Any) -> Optional[bool]:
+    def __exit__(self, *failure: Any) -> bool | None:
         return self._stack.__exit__(*failure)
 
     async def __aenter__(self) -> Any:
@@ -86,10 +85,10 @@ class fenced:
             self._async_stack = stack.pop_all()
         return entered
 
-    async def __aexit__(self, *failure: Any) -> Optional[bool]:
+    async def __aexit__(self, *failure: Any) -> bool | None:
         return await self._async_stack.__aexit__(*failure)
 
-    def _choose(self, transactions: Dict[str, Begin], instead: str) -> Begin:
+    def _choose(self, transactions: dict[str, Begin], instead: str) -> Begin:
         self._unused.dismiss()
         if self._kind not in transactions:
             raise TypeError(f"{self._kind} needs `{instead} fenced(...)`")
@@ -113,7 +112,7 @@ class fenced:
             self._is_open = False
 
 
-def kinds_of(given: object) -> List[str]:
+def kinds_of(given: object) -> list[str]:
     """Returns "package.Class" for the object's class and for each of its base classes."""
     return [f"{base.__module__.partition('.')[0]}.{base.__name__}" for base in given.__class__.__mro__]
 

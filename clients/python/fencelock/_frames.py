@@ -3,15 +3,12 @@
 Nuitka's frames have no bytecode. Cython creates no frames, so a Cython function appears as its interpreted caller, if
 it has one.
 """
-from __future__ import annotations
-
 import sys
 import warnings
 from types import FrameType
-from typing import Optional
 
 
-def instruction(frame: FrameType) -> Optional[int]:
+def instruction(frame: FrameType) -> int | None:
     """The opcode that the frame is running, or None if that is unknown."""
     code = frame.f_code.co_code
     return code[frame.f_lasti] if type(frame) is FrameType and 0 <= frame.f_lasti < len(code) else None

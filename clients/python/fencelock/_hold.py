@@ -1,12 +1,10 @@
 """Tracks one request for a lock, from the wait until the release."""
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools
 import sys
 from ctypes import byref
-from typing import Any, List, Optional, Set, Tuple, get_args
+from typing import Any, get_args
 
 from . import _native
 from ._arguments import native_members, text
@@ -40,30 +38,30 @@ class Hold(Query):
         # can still be writing at that time.
         self.is_released_at_exit = False
         # The id() of the task and of the thread that are inside the `with` block.
-        self.worker_ids: Tuple[int, ...] = ()
+        self.worker_ids: tuple[int, ...] = ()
         # What a closing client still waits for after the loss: "block", "listener", or both.
-        self._delays_close: Set[str] = set()
-        self.interrupt: Optional[Job] = None
+        self._delays_close: set[str] = set()
+        self.interrupt: Job | None = None
         self.lost_listener, self._waiter_listener = on_lost, on_waiter
         self._listeners = Listeners(name)
-        self._cause: Optional[LostCause] = None
+        self._cause: LostCause | None = None
         self._is_abandoned = False
-        self._loop: Optional[asyncio.AbstractEventLoop] = None  # The event loop of the task that awaits the grant.
+        self._loop: asyncio.AbstractEventLoop | None = None  # The event loop of the task that awaits the grant.
         self.is_given_up = False  # Whether the program has released or abandoned the lock, even if it was already lost.
         self.is_lease, self.asked_tier = options.is_lease, options.tier
         # Whether the caller passed a lease ID. If so, another process may be working under the same lease.
         self.has_lease_id = bool(options.lease_id)
         # The outcomes of this hold's fenced transactions. Several threads may run such transactions.
-        self._commits: Set[Commit] = set()
+        self._commits: set[Commit] = set()
         self.has_finished = False  # Whether the `with` block has ended without an exception.
         self._has_refused = False  # Whether LockLost was raised in the work, which may have caught it and continued.
         self.may_have_stopped = False  # Whether the work got another reason to stop early, as from is_valid().
         self.lacks_time = False  # Whether the latest is_valid() that asked for some time was false.
         self.unused_fence = ""  # The mistake, if the work has dropped a fence without running it.
         # The fenced transactions that are still open, and can therefore still commit.
-        self.open_fences: Set[object] = set()
+        self.open_fences: set[object] = set()
 
-    def claim_lease_id(self, requests: List[Hold]) -> None:
+    def claim_lease_id(self, requests: list[Hold]) -> None:
         """Adds this request to `requests`, or raises LockTimeout if an earlier one is still using the lease ID.
 
         The cluster gives the same lease to all requests with the same ID, so the LockRequest has to exclude them from
@@ -77,7 +75,7 @@ class Hold(Query):
             with contextlib.suppress(ValueError):
                 requests.remove(first)
 
-    def acquire(self, members: Tuple[Member, ...], options: _native.AcquireOptions, blocks: bool) -> Steps[None]:
+    def acquire(self, members: tuple[Member, ...], options: _native.AcquireOptions, blocks: bool) -> Steps[None]:
         """Requests the lock, and waits for the answer.
 
         `members` is empty for a single name. `blocks` is true for a blocking caller, and false for a coroutine.
@@ -184,7 +182,7 @@ class Hold(Query):
         return int(lib.fl_lock_remaining_ms(self.result)) / 1000
 
     @property
-    def cause(self) -> Optional[LostCause]:
+    def cause(self) -> LostCause | None:
         number = lib.fl_lock_lost_cause(self.result)
         return self._cause or (lost_cause(number) if number else None)
 
@@ -194,7 +192,7 @@ class Hold(Query):
         """
         return self._has_refused or self.cause is not None
 
-    def lost(self, cause: Optional[LostCause] = None, otherwise: str = "the lease expired") -> LockLost:
+    def lost(self, cause: LostCause | None = None, otherwise: str = "the lease expired") -> LockLost:
         cause = cause or self.cause
         return self.report(LockLost(f"{self.name}: {cause or otherwise}", cause=cause, commit=self.commit))
 

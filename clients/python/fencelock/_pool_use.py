@@ -1,11 +1,10 @@
 """Refuses a fenced block that takes another connection from its SQLAlchemy engine, and ignores the fenced one."""
-from __future__ import annotations
-
 import warnings
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from importlib import import_module
-from typing import Any, Iterator, Tuple
+from typing import Any
 
 from ._context import WorkVariable
 from ._errors import FenceError
@@ -19,7 +18,7 @@ class _Block:
     has_used_pool: bool = False
 
 
-_blocks: WorkVariable[Tuple[_Block, ...]] = WorkVariable("fencelock.pool_use", default=())
+_blocks: WorkVariable[tuple[_Block, ...]] = WorkVariable("fencelock.pool_use", default=())
 
 
 @contextmanager

@@ -1,6 +1,4 @@
 """Objects that belong to one process. They refer to a client's session and credential, so they are never pickled."""
-from __future__ import annotations
-
 from typing import NoReturn
 
 from ._errors import InvalidType

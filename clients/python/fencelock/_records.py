@@ -1,9 +1,8 @@
 """Shared code for the fences that store the token in the protected record: an S3 object, a MongoDB document or a
 DynamoDB item.
 """
-from __future__ import annotations
-
-from typing import Any, List, Mapping, Optional
+from collections.abc import Mapping
+from typing import Any
 
 from . import _fence
 from ._errors import FenceError, InvalidArgument
@@ -19,7 +18,7 @@ def writer_claim(lock: Grant, resource: str) -> Claim:
     return claim
 
 
-def writer_claims(lock: Grant, resource: Optional[str]) -> List[Claim]:
+def writer_claims(lock: Grant, resource: str | None) -> list[Claim]:
     """Returns the claims of `lock`. Rejects shared claims, because these stores cannot check a token without recording
     it.
     """

@@ -1,6 +1,4 @@
 """Decides after which errors fenced work can be retried. This module imports no database driver."""
-from __future__ import annotations
-
 import re
 import traceback
 from typing import Any
@@ -109,9 +107,7 @@ def _is_failed_connect_of_asyncpg(error: BaseException) -> bool:
     """
     frames = traceback.walk_tb(error.__traceback__)
     calls = ((frame.f_globals.get("__name__"), frame.f_code.co_name) for frame, _ in frames)
-    # asyncio.TimeoutError is an OSError only since Python 3.11.
-    is_of_network = isinstance(error, OSError) or "asyncio.TimeoutError" in kinds_of(error)
-    return is_of_network and not _CONNECTS_OF_ASYNCPG.isdisjoint(calls)
+    return isinstance(error, OSError) and not _CONNECTS_OF_ASYNCPG.isdisjoint(calls)
 
 
 def _is_read_only(code: object, error: BaseException) -> bool:

@@ -1,13 +1,10 @@
 """Implements the commands of `fencelock test-node` for a node that is already running, and that other programs may be
 using.
 """
-from __future__ import annotations
-
 import contextlib
 import json
 import os
 import threading
-from typing import Dict, List, Set
 
 from . import _lock
 from ._client import Client
@@ -17,7 +14,7 @@ from ._listeners import log
 from ._native import lib
 from ._values import members_of
 
-_open: List[RunningNode] = []
+_open: list[RunningNode] = []
 _guard = threading.RLock()  # Protects _open, and the `taken` dictionary of each RunningNode in it.
 
 
@@ -33,9 +30,9 @@ class RunningNode:
     def __init__(self, endpoints: str):
         self._client = Client(endpoints, name="test-node", ttl=60, timeout=60)
         self._http = os.environ.get("FENCELOCK_TEST_HTTP") or endpoints.rpartition(":")[0] + ":3364"
-        self._holds: Dict[str, _lock.Lock] = {}
+        self._holds: dict[str, _lock.Lock] = {}
         self.clients = [self._client]
-        self.taken: Dict[str, Set[int]] = {}  # The tokens that this process has been granted, by lock name.
+        self.taken: dict[str, set[int]] = {}  # The tokens that this process has been granted, by lock name.
         with _guard:
             _open.append(self)
             _lock.on_grant = _note_grant
@@ -75,7 +72,7 @@ class RunningNode:
                 _open.remove(self)
             self._client.close()
 
-    def _take_own(self) -> Dict[str, Set[int]]:
+    def _take_own(self) -> dict[str, set[int]]:
         """Returns and forgets the grants that this object must release.
 
         A grant that another open RunningNode has also recorded is left for that object to release.
@@ -85,7 +82,7 @@ class RunningNode:
             return {name: tokens.difference(*(node.taken.get(name, ()) for node in _open))
                     for name, tokens in taken.items()}
 
-    def _tokens(self, name: str) -> Set[int]:
+    def _tokens(self, name: str) -> set[int]:
         found = self._client.describe(name)
         return {each.token for each in (*found.holders, *found.blockers) if each.kind != "reserved"}
 

@@ -4,8 +4,6 @@ The library's callbacks arrive on a system thread, where patched locks and threa
 on to the caller's thread or greenlet. The scheduler is chosen at each call, since servers patch and fork after they
 have imported the application.
 """
-from __future__ import annotations
-
 import contextlib
 import functools
 import os
@@ -13,8 +11,9 @@ import queue
 import sys
 import threading
 from collections import deque
+from collections.abc import Callable
 from importlib import import_module
-from typing import Any, Callable, Deque, Dict, Tuple
+from typing import Any
 
 from . import _threads
 
@@ -74,7 +73,7 @@ class _Eventlet(_Green):
 
     def __init__(self, hub: Any):
         super().__init__("eventlet", hub)
-        self._jobs: Deque[Job] = deque()
+        self._jobs: deque[Job] = deque()
         self._os = import_module("eventlet.patcher").original("os")
         self._readable, self._writable = os.pipe()  # This avoids pipe2(), which macOS lacks.
         os.set_blocking(self._readable, False)
@@ -97,7 +96,7 @@ class _Eventlet(_Green):
 
 
 _THREADS = Scheduler()
-_eventlets: Dict[Tuple[int, object], _Eventlet] = {}
+_eventlets: dict[tuple[int, object], _Eventlet] = {}
 
 
 def green_thread() -> Any:

@@ -3,13 +3,12 @@
 If a transaction begins while a lock is held, it runs no statement before that lock's claim. It also trusts no object
 that was read without the claim.
 """
-from __future__ import annotations
-
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
-from typing import Any, Callable, Iterable, Iterator, List, Optional, Set
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from ._errors import FenceError
@@ -23,7 +22,7 @@ _LEFT_OVER = ("the transaction may have unfinished work from an earlier attempt,
               "with this attempt: roll back after each attempt that fails")
 
 _of_session: WeakKeyDictionary[Any, SessionClaims] = WeakKeyDictionary()
-_of_transaction: WeakKeyDictionary[Any, Set[Hold]] = WeakKeyDictionary()
+_of_transaction: WeakKeyDictionary[Any, set[Hold]] = WeakKeyDictionary()
 
 
 def _has_another_met_loss(holds: Iterable[Hold], fence: Fence) -> bool:
@@ -60,9 +59,9 @@ class _Entry:
     fence: Fence
     store: Store
     # The entry lasts until one of these holds is released. If the list is empty, it lasts until its transaction ends.
-    holds: List[Hold]
+    holds: list[Hold]
     # The id() of the transaction or savepoint in which the claim was sent, or None if it is still due.
-    claimed_in: Optional[int] = None
+    claimed_in: int | None = None
 
     def is_replaced_by(self, fence: Fence) -> bool:
         return any(earlier.resource == own.resource and earlier.token != own.token
@@ -75,7 +74,7 @@ class SessionClaims:
     """
 
     def __init__(self) -> None:
-        self._entries: List[_Entry] = []
+        self._entries: list[_Entry] = []
         self._engine: Any = None  # The engine of the database that has the claims.
         self._is_paused = False
         self._versions = EarlierVersions()
@@ -225,7 +224,7 @@ class SessionClaims:
             for instance in session.identity_map.values():
                 _expire_unchanged(session, instance)
 
-    def _claimed_in(self, transaction: Any) -> List[_Entry]:
+    def _claimed_in(self, transaction: Any) -> list[_Entry]:
         return [entry for entry in self._entries if entry.claimed_in == id(transaction)]
 
     def _on_attach(self, session: Any, instance: Any) -> None:

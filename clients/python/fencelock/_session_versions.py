@@ -3,8 +3,6 @@
 A claim reloads the version, so SQLAlchemy's own check no longer protects values that the program read earlier. A
 correct program that reads again after the claim makes the same calls, so the error is retryable.
 """
-from __future__ import annotations
-
 from importlib import import_module
 from typing import Any
 from weakref import WeakKeyDictionary

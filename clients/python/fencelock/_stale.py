@@ -1,6 +1,4 @@
 """Explains why a store has refused a token (see docs/reference/stores.md#tokens-of-another-cluster)."""
-from __future__ import annotations
-
 import re
 
 from ._fence_stores import unwrapped

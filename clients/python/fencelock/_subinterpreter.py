@@ -1,13 +1,10 @@
 """Detects that the package runs in a subinterpreter, as it does by default under mod_wsgi.
 
-ctypes enters the main interpreter for each callback, so a listener cannot import the application's modules. From Python
-3.12, each interpreter also numbers its own classes, and a callback can find a method of the wrong class. If this
-happens to the class Thread, no listener starts. More rarely, a call never gets its answer.
+ctypes enters the main interpreter for each callback, so a listener cannot import the application's modules. Each
+interpreter also numbers its own classes, and a callback can find a method of the wrong class. If this happens to the
+class Thread, no listener starts. More rarely, a call never gets its answer.
 """
-from __future__ import annotations
-
 import ctypes
-import sys
 
 from ._errors import Error
 from ._listeners import log
@@ -20,12 +17,12 @@ def warn() -> None:
     """Logs a warning if this is a subinterpreter. It avoids warnings.warn(), which a filter can turn into an exception.
     """
     if _is_current():
-        log.warning("Fencelock runs in a Python subinterpreter, where listeners such as on_lost can fail, and from "
-                    "Python 3.12 calls can hang. %s", _CURE)
+        log.warning("Fencelock runs in a Python subinterpreter, where listeners such as on_lost can fail, and calls "
+                    "can hang. %s", _CURE)
 
 
 def refuse_loss_listener(name: str) -> None:
-    if sys.version_info >= (3, 12) and _is_current():
+    if _is_current():
         raise Error(f"cannot use lead() or on_lost for {name} in a Python subinterpreter, because a loss might not "
                     f"stop the work. {_CURE}")
 

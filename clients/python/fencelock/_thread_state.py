@@ -3,8 +3,6 @@
 Python did not start that thread, so ctypes would otherwise create and free a thread state, with its stack, for each
 callback. Call keep() and drop() only inside a callback, where ctypes holds its own reference to the state.
 """
-from __future__ import annotations
-
 import ctypes
 
 _KEY = "fencelock.kept"

@@ -1,6 +1,4 @@
 """Provides system threads for listeners, even in a process that has reached its limit of threads."""
-from __future__ import annotations
-
 import _thread
 import contextlib
 import functools
@@ -9,8 +7,8 @@ import queue
 import sys
 import threading
 import weakref
+from collections.abc import Callable
 from importlib import import_module
-from typing import Callable, Optional
 
 Job = Callable[[], object]
 # The C implementation of SimpleQueue. Nothing patches it, and a signal handler can use it even while it interrupts
@@ -24,7 +22,7 @@ class Spare:
     """
 
     def __init__(self) -> None:
-        self.jobs: queue.SimpleQueue[Optional[Job]] = SystemQueue()
+        self.jobs: queue.SimpleQueue[Job | None] = SystemQueue()
         (_unpatched_start() or _thread.start_new_thread)(functools.partial(_run_jobs, self.jobs), ())
 
     def __del__(self) -> None:
@@ -52,8 +50,8 @@ def is_patched(patcher: str, question: str, module: str) -> bool:
     return ask is not None and bool(ask(module))
 
 
-def _unpatched_start() -> Optional[Callable[..., object]]:
-    start: Optional[Callable[..., object]] = None
+def _unpatched_start() -> Callable[..., object] | None:
+    start: Callable[..., object] | None = None
     if is_patched("gevent.monkey", "is_module_patched", "threading"):
         start = sys.modules["gevent.monkey"].get_original("_thread", "start_new_thread")
     elif is_patched("eventlet.patcher", "is_monkey_patched", "thread"):
@@ -68,7 +66,7 @@ def _start(job: Job) -> None:
         threading.Thread(target=job, name="fencelock", daemon=True).start()
 
 
-def _run_jobs(jobs: queue.SimpleQueue[Optional[Job]]) -> None:
+def _run_jobs(jobs: queue.SimpleQueue[Job | None]) -> None:
     while job := jobs.get():
         # If a listener calls sys.exit(), this thread must still run the later listeners.
         with contextlib.suppress(BaseException):

@@ -1,8 +1,6 @@
 """Reports a fence that the program has created, but has never run."""
-from __future__ import annotations
-
 import warnings
-from typing import Sequence, Union
+from collections.abc import Sequence
 
 from ._fence import FenceWarning, Grant, holds_of
 
@@ -15,7 +13,7 @@ class Unused:
     neither.
     """
 
-    def __init__(self, lock: Union[Grant, Sequence[Grant]], mistake: str):
+    def __init__(self, lock: Grant | Sequence[Grant], mistake: str):
         self._holds, self._mistake = holds_of(lock), mistake
         for hold in self._holds:
             if hold.unused_fence:

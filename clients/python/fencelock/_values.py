@@ -1,10 +1,9 @@
 """The values that queries, watches and listeners return, and the functions that copy them from C."""
-from __future__ import annotations
-
 import itertools
+from collections.abc import Iterator
 from ctypes import POINTER, byref, c_int
 from dataclasses import dataclass, field
-from typing import Any, Iterator, List, Optional, Tuple
+from typing import Any
 
 from . import _native
 from ._native import lib
@@ -43,15 +42,15 @@ class Holder:
     lease_left: float  # The time until the session expires if no heartbeat arrives, or 0 if that is unknown.
     mode: str  # "exclusive", "shared" or "counted"
     value: str = ""
-    slot: Optional[int] = None  # The holder's permit number in a counted lock, or None for other locks.
+    slot: int | None = None  # The holder's permit number in a counted lock, or None for other locks.
     # For a holder, this is "session" or "lease". For a blocker, it is "reserved", "min_hold" or "lock_delay".
     kind: str = "session"
     waits_for: str = ""  # If `kind` is "reserved", the name for which the blocker's set of locks is still waiting.
     # The numbers of all permits that the holder has. Only describe() fills this in.
-    slots: Tuple[int, ...] = field(default=(), compare=False, repr=False)
+    slots: tuple[int, ...] = field(default=(), compare=False, repr=False)
 
     @staticmethod
-    def _from(h: _native.Holder, description: Optional[int] = None) -> Holder:
+    def _from(h: _native.Holder, description: int | None = None) -> Holder:
         return Holder(decode(h.client), h.token or h.fast_token.value, h.held_for_ms / 1000, h.lease_left_ms / 1000,
                       MODES[h.mode], decode(h.value), slot_from(h.slot), decode(lib.fl_hold_kind_name(h.kind)),
                       decode(h.waits_for), tuple(_described_slots(description, h)))
@@ -64,9 +63,9 @@ class Member:
     name: str
     shared: bool = False
     permits: int = NO_PERMITS
-    slot: Optional[int] = None  # The permit number, once a counted lock is granted. Otherwise it is None.
+    slot: int | None = None  # The permit number, once a counted lock is granted. Otherwise it is None.
     # The numbers of all granted permits. `slot` is the first of them.
-    slots: Tuple[int, ...] = field(default=(), compare=False, repr=False)
+    slots: tuple[int, ...] = field(default=(), compare=False, repr=False)
 
     @property
     def mode(self) -> str:
@@ -84,14 +83,14 @@ class Waiter:
 @dataclass(frozen=True)
 class Description:
     """The holders and waiters of one lock, as returned by Client.describe()."""
-    holders: List[Holder] = field(default_factory=list)
+    holders: list[Holder] = field(default_factory=list)
     # The requests at the front of the queue. `waiter_count` is the length of the whole queue.
-    waiters: List[Waiter] = field(default_factory=list)
+    waiters: list[Waiter] = field(default_factory=list)
     waiter_count: int = 0
     limit: int = 0  # The number of permits, if this is a counted lock.
     lock_delay_left: float = 0  # how much longer a lock delay keeps the lock unavailable
     # The clients that keep the lock unavailable without holding it.
-    blockers: List[Holder] = field(default_factory=list)
+    blockers: list[Holder] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -129,7 +128,7 @@ class PastHold:
 @dataclass(frozen=True)
 class History:
     """The current and past holders of a lock, as returned by Client.history()."""
-    holds: List[PastHold]  # The current holds, followed by the past holds, most recently ended first.
+    holds: list[PastHold]  # The current holds, followed by the past holds, most recently ended first.
     more: bool  # Whether there are more holds than `limit` allowed the query to return.
     complete_for: float  # The history includes every hold of this many past seconds.
     losses_complete_for: float  # The history includes every lost hold of this many past seconds.
@@ -160,32 +159,32 @@ class Leader:
     value: str = ""
 
 
-def decode(text: Optional[bytes]) -> str:
+def decode(text: bytes | None) -> str:
     return (text or b"").decode(errors="replace")
 
 
-def slot_from(number: int) -> Optional[int]:
+def slot_from(number: int) -> int | None:
     return number if number >= 0 else None
 
 
-def _items(function: Any, owner: object) -> List[Any]:
+def _items(function: Any, owner: object) -> list[Any]:
     """Returns all items of `owner`, from a C function that takes an index and returns NULL after the last item."""
     return [item.contents for item in itertools.takewhile(bool, (function(owner, i) for i in itertools.count()))]
 
 
-def members_of(lock: _native.Handle) -> Tuple[Member, ...]:
+def members_of(lock: _native.Handle) -> tuple[Member, ...]:
     return tuple(Member(decode(m.name), MODES[m.mode] == "shared", m.limit or NO_PERMITS, slot_from(m.slot),
                         tuple(m.slots[:m.take]) if m.slot >= 0 else ())
                  for m in _items(lib.fl_lock_member, lock))
 
 
-def slots_of(lock: _native.Handle) -> Tuple[int, ...]:
+def slots_of(lock: _native.Handle) -> tuple[int, ...]:
     slots = POINTER(c_int)()
     n_slots = lib.fl_lock_slots(lock, byref(slots))
     return tuple(slots[:n_slots])
 
 
-def _described_slots(description: Optional[int], holder: _native.Holder) -> Iterator[int]:
+def _described_slots(description: int | None, holder: _native.Holder) -> Iterator[int]:
     index, first, last = itertools.count(), c_int(), c_int()
     while lib.fl_description_slots(description, holder, next(index), first, last):
         yield from range(first.value, last.value + 1)
@@ -214,7 +213,7 @@ def description_at(address: int) -> Description:
     return Description(holders, waiters, d.waiter_count, d.limit, d.lock_delay_left_ms / 1000, blockers)
 
 
-def listing_at(address: int) -> Tuple[List[NameInfo], Optional[bytes]]:
+def listing_at(address: int) -> tuple[list[NameInfo], bytes | None]:
     """Copies one page of a listing from C. Returns its names, and the token of the next page, or None on the last page.
     """
     listing = _native.Listing.from_address(address)

@@ -1,9 +1,8 @@
 """Streams the changes of locks, or of an election's leader."""
-from __future__ import annotations
-
 import sys
 from collections import deque
-from typing import Any, Callable, Deque, Generic, List
+from collections.abc import Callable
+from typing import Any, Generic
 
 from . import _thread_state
 from ._call import Call
@@ -39,7 +38,7 @@ class Watch(Generic[T], AsyncClosable, ProcessLocal):
         return self
 
     def __next__(self) -> T:
-        items: List[T] = run(self._stream.take())
+        items: list[T] = run(self._stream.take())
         if not items:
             raise StopIteration
         return items[0]
@@ -48,7 +47,7 @@ class Watch(Generic[T], AsyncClosable, ProcessLocal):
         return self
 
     async def __anext__(self) -> T:
-        items: List[T] = await run_async(self._stream.take())
+        items: list[T] = await run_async(self._stream.take())
         if not items:
             raise StopAsyncIteration
         return items[0]
@@ -62,10 +61,10 @@ class _Stream(Call):
     def __init__(self, connection: Connection):
         super().__init__(connection.handle)
         self._connection, self._changed = connection, Flag()
-        self._items: Deque[object] = deque()
+        self._items: deque[object] = deque()
         self._is_paused = self._is_closed = False
 
-    def take(self) -> Steps[List[Any]]:
+    def take(self) -> Steps[list[Any]]:
         """Waits for the next item, and returns it in a list. The list is empty once the stream has ended."""
         if self._connection.is_forked:
             raise forked("the watch")

@@ -5,9 +5,8 @@
 
 All holders must write in one region, because a global table checks conditions only against its local copy.
 """
-from __future__ import annotations
-
-from typing import Any, Callable, Dict, Mapping
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from ._errors import InvalidArgument
 from ._fence import Grant
@@ -17,7 +16,7 @@ from ._records import TOKEN, aws_code, completed, confirm_claim, require_highest
 __all__ = ["claim", "put", "update", "delete"]
 
 
-def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Dict[str, Any]:
+def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> dict[str, Any]:
     """Records the lock's token in the DynamoDB item with this key, and creates the item if necessary. Returns the
     item's other attributes. Raises LockLost if the item already has a higher token."""
     own = _item_claim(table, lock, key)
@@ -60,7 +59,7 @@ def _item_claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Claim:
     return writer_claim(lock, f"{table.name}{key}")
 
 
-def _with_check(own: Claim, options: Dict[str, Any]) -> Dict[str, Any]:
+def _with_check(own: Claim, options: dict[str, Any]) -> dict[str, Any]:
     """Adds the token to the caller's condition, which is text or one of boto3's objects."""
     from boto3.dynamodb.conditions import Attr
 

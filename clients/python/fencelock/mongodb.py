@@ -6,10 +6,9 @@
 For several documents, begin each transaction with claim_resource(), and pass its session to every read and write.
 Those tokens are in the collection fencelock_fence.
 """
-from __future__ import annotations
-
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import Any, Dict, Iterator, Mapping, Optional
+from typing import Any
 
 from ._errors import Error, FenceError, InvalidArgument
 from ._fence import Grant
@@ -24,7 +23,7 @@ _CHECKS = "fencelock_checks"
 _CHANGE = {"$inc": {_CHECKS: 1}}
 
 
-def claim(collection: Any, lock: Grant, document_id: Any) -> Dict[str, Any]:
+def claim(collection: Any, lock: Grant, document_id: Any) -> dict[str, Any]:
     """Records the lock's token in the document, and creates the document if necessary. Returns the document without
     Fencelock's own fields. Raises LockLost if the document already has a higher token."""
     own = _document_claim(collection, lock, document_id)
@@ -57,7 +56,7 @@ def delete(collection: Any, lock: Grant, document_id: Any) -> None:
     replace(collection, lock, document_id, {})
 
 
-def claim_resource(database: Any, lock: Grant, session: Any, *, resource: Optional[str] = None) -> None:
+def claim_resource(database: Any, lock: Grant, session: Any, *, resource: str | None = None) -> None:
     """Fences the session's transaction by recording the lock's token. Call it before the first read.
 
     If the token is stale, it raises LockLost, and the transaction cannot commit. The token is recorded under
@@ -117,7 +116,7 @@ def _update(collection: Any, own: Claim, document_id: Any, changes: Mapping[str,
             replaces: bool = False) -> None:
     collection = _on_majority(collection)
     write = collection.replace_one if replaces else collection.update_one
-    by_id: Dict[str, Any] = {"_id": {"$eq": document_id}}
+    by_id: dict[str, Any] = {"_id": {"$eq": document_id}}
     if not completed(write({**by_id, TOKEN: own.token}, changes)).matched_count:
         seen = token_of(collection.find_one(by_id, {TOKEN: True}) or {})
         raise own.lost(seen) if seen > own.token else unclaimed(own)

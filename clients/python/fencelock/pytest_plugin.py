@@ -1,8 +1,6 @@
 """The fixture `fencelock_node`. pytest finds it through the wheel's entry point, or `-p fencelock.pytest_plugin`."""
-from __future__ import annotations
-
 import os
-from typing import Iterator
+from collections.abc import Iterator
 
 import pytest
 

@@ -9,13 +9,11 @@ as metadata, because a conditional write compares the ETag, which depends only o
 Use this module's delete() instead of boto3's delete_object(), which would remove the token too. The first claim
 requires the permission s3:ListBucket, because AWS otherwise reports a missing object as AccessDenied.
 """
-from __future__ import annotations
-
 import re
 import weakref
 from contextlib import closing
 from dataclasses import dataclass
-from typing import Any, Dict, Union
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from ._errors import FenceError, InvalidArgument, Unavailable
@@ -60,7 +58,7 @@ def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = Fals
     raise target.contended()
 
 
-def write(client: Any, lock: Grant, bucket: str, key: str, data: Union[bytes, str], **options: Any) -> None:
+def write(client: Any, lock: Grant, bucket: str, key: str, data: bytes | str, **options: Any) -> None:
     """Replaces the object's data, or raises LockLost if your token is stale. Metadata, tags and encryption are kept,
     but the ACL is not. `options` are passed to boto3's put_object()."""
     target = _Object(client, bucket, key, options)
@@ -91,7 +89,7 @@ def read(client: Any, bucket: str, key: str, **options: Any) -> bytes:
 class _Version:
     token: int
     data: bytes
-    response: Dict[str, Any]  # The response of get_object(), or empty if the object does not exist.
+    response: dict[str, Any]  # The response of get_object(), or empty if the object does not exist.
 
     @staticmethod
     def of(response: Any) -> _Version:
@@ -100,12 +98,12 @@ class _Version:
         line = _FIRST_LINE.match(content)
         return _Version(int(line[1]), content[line.end():], response) if line else _Version(0, content, response)
 
-    def condition(self) -> Dict[str, str]:
+    def condition(self) -> dict[str, str]:
         return {"If-Match": self.response["ETag"]} if self.response else {"If-None-Match": "*"}
 
 
 class _Object:
-    def __init__(self, client: Any, bucket: str, key: str, options: Dict[str, Any]):
+    def __init__(self, client: Any, bucket: str, key: str, options: dict[str, Any]):
         for name in options.keys() & {"IfMatch", "IfNoneMatch", "Body"}:
             raise InvalidArgument(f"do not pass {name}, because the fence sets it itself", field="options")
         self.client, self.address, self._options = client, {"Bucket": bucket, "Key": key}, options
@@ -126,7 +124,7 @@ class _Object:
                 return _Version(0, b"", {})
             raise
 
-    def properties(self, version: _Version) -> Dict[str, Any]:
+    def properties(self, version: _Version) -> dict[str, Any]:
         """Returns the options of a PUT: the caller's, and the object's properties that they do not replace."""
         kept = {name: version.response[name] for name in _PROPERTIES if name in version.response}
         if not self._options.get("ServerSideEncryption", "aws:kms").startswith("aws:kms"):
@@ -136,7 +134,7 @@ class _Object:
             kept["Tagging"] = urlencode({tag["Key"]: tag["Value"] for tag in tags}, quote_via=quote)
         return {**kept, **self._options}
 
-    def put(self, token: int, data: bytes, condition: Dict[str, str], options: Dict[str, Any]) -> bool:
+    def put(self, token: int, data: bytes, condition: dict[str, str], options: dict[str, Any]) -> bool:
         """Writes the token and the data if `condition` holds. Returns False, and writes nothing, if it does not."""
         try:
             self.client.put_object(Body=f"{TOKEN}={token}\n".encode() + data, **self.address, **options,
@@ -151,7 +149,7 @@ class _Object:
         return Unavailable(f"{self}: the object changed during each of {_ATTEMPTS_MAX} attempts to write it")
 
 
-def _verify_conditions(target: _Object, token: int, data: bytes, properties: Dict[str, Any]) -> None:
+def _verify_conditions(target: _Object, token: int, data: bytes, properties: dict[str, Any]) -> None:
     """Raises FenceError if the store ignores the conditions of a PUT, as some S3-compatible stores do.
 
     To find out, it repeats the claim's PUT with conditions that must fail. This is done once per client.
@@ -164,9 +162,9 @@ def _verify_conditions(target: _Object, token: int, data: bytes, properties: Dic
     _verified_clients.add(target.client)
 
 
-def _take_condition(params: Dict[str, Any], context: Dict[str, Any], **_: Any) -> None:
+def _take_condition(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
     context[_CONDITION] = params.pop(_CONDITION, {})
 
 
-def _send_condition(params: Dict[str, Any], context: Dict[str, Any], **_: Any) -> None:
+def _send_condition(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
     params["headers"].update(context.get(_CONDITION, {}))

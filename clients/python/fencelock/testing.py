@@ -4,13 +4,11 @@
         node.hold("invoice/1")
         assert settle(node.client(), "1") == "busy"
 """
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess
 import threading
-from typing import Any, Optional
+from typing import Any
 
 from ._arguments import text
 from ._client import Client
@@ -47,7 +45,7 @@ class Node(Closable):
 
     def __init__(self) -> None:
         self._cleanup = contextlib.ExitStack()
-        self._running: Optional[RunningNode] = None
+        self._running: RunningNode | None = None
         self.endpoints = os.environ.get("FENCELOCK_TEST_NODE", "")
         if self.endpoints:
             self._running = RunningNode(self.endpoints)

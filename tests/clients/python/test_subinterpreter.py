@@ -1,19 +1,12 @@
 """The package in the kind of subinterpreter that mod_wsgi creates."""
-import sys
 import textwrap
 
 from case import Case
 
 SETTING = "WSGIApplicationGroup %{GLOBAL}"
 HOST = """
-import os, sys
-if sys.version_info >= (3, 13):
-    import _interpreters as interpreters
-    create = lambda: interpreters.create("legacy")
-else:
-    import _xxsubinterpreters as interpreters
-    create = lambda: interpreters.create(isolated=False)
-for program, interpreter in [(program, create()) for program in sys.argv[1:]]:
+import _interpreters as interpreters, os, sys
+for program, interpreter in [(program, interpreters.create("legacy")) for program in sys.argv[1:]]:
     failure = interpreters.run_string(interpreter, program)
     assert failure is None, failure
 os._exit(0)
@@ -60,7 +53,7 @@ class Subinterpreter(Case):
         """)
         self.assertEqual(len(lines), 3, lines)
         for line in lines:
-            self.assertIn(SETTING if sys.version_info >= (3, 12) else "accepted", line)
+            self.assertIn(SETTING, line)
 
     def test_a_polled_election_sees_its_loss(self):
         self.assertEqual(self.lines("""

@@ -3,7 +3,6 @@ import asyncio
 import contextlib
 import os
 import socket
-import sys
 import unittest
 
 from case import Case
@@ -103,7 +102,6 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
                 finally:
                     raise KeyError
 
-    @unittest.skipIf(sys.version_info < (3, 11), "no exception groups")
     async def test_a_block_speaks_for_the_losses_in_a_group(self):
         inner, other = fencelock.LostAfterCommit("inner"), KeyError()
         lost = fencelock.LockLost("inner", commit="not_committed")
@@ -174,9 +172,7 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
             def __await__(self):
                 yield from read().__await__()
 
-        readers = [Returning, Delegating, lambda: asyncio.create_task(read())]
-        if sys.version_info >= (3, 10):
-            readers.append(lambda: anext(rows(), None))
+        readers = [Returning, Delegating, lambda: asyncio.create_task(read()), lambda: anext(rows(), None)]
         for reader in readers:
             with self.assertRaises(fencelock.LockLost):
                 await reader()

@@ -65,7 +65,7 @@ class Outages(unittest.TestCase):
 
     def test_only_the_temporary_failures_of_mongodb_are_retried(self):
         conflict = errors.OperationFailure("", 112, {"errorLabels": ["TransientTransactionError"]})
-        not_primary = getattr(errors, "NotPrimaryError", None) or errors.NotMasterError  # its name before PyMongo 3.12
+        not_primary = errors.NotPrimaryError
         for error in not_primary(), errors.WriteConcernError("", 189), errors.WTimeoutError("", 64), conflict:
             self.assertTrue(fencelock.is_retryable(error), repr(error))
         for error in errors.DuplicateKeyError("", 11000), errors.OperationFailure("", 13), errors.InvalidName():

@@ -60,7 +60,7 @@ def describe_class(name, cls):
         if is_public(base):
             print(f"{name} is a {base.__name__}")
     for base in filter(is_ours, cls.__mro__):
-        members = {*vars(base), *vars(base).get("__annotations__", ())}
+        members = {*vars(base), *inspect.get_annotations(base)}
         if inspect.isfunction(base.__init__):
             members |= set(attributes_set_by(base.__init__))
         for member in members:

@@ -1,6 +1,3 @@
-import os
-import platform
-
 from fence.stores import texts
 
 from . import ALL, LITE, MY, PG
@@ -28,9 +25,8 @@ DRIVERS = [
     ("django", ALL, False, []),
     ("sqlalchemy-session", ALL, False, []), ("sqlalchemy-engine", ALL, False, []),
     ("sqlalchemy-async", PG, False, []),
+    ("sqlite3-true", LITE, False, []), ("sqlite3-false", LITE, False, []),  # Connection.autocommit
 ]
-if not os.environ.get("PYTHON_RELEASE", platform.python_version()).startswith("3.11"):
-    DRIVERS += [("sqlite3-true", LITE, False, []), ("sqlite3-false", LITE, False, [])]  # Connection.autocommit
 RETRYING = ["psycopg2", "pymysql", "sqlite3"]
 VALIDITY_QUESTIONS = ["is_valid", "has_time"]
 PLAIN = [("psycopg2-autocommit", PG), ("pymysql-autocommit", MY), ("sqlite3-autocommit", LITE)]
