@@ -6,7 +6,7 @@ WORKDIR /fencelock
 COPY scripts/install-deps scripts/backports scripts/check-deps scripts/debian-mirror scripts/toolchains \
     scripts/without-services scripts/
 # A dead source in BASE does not stop the build: the installation decides.
-RUN apt-get update -q; DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends ca-certificates && \
+RUN apt-get update -q; DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends ca-certificates clang-19 && \
     scripts/install-deps
 COPY . .
 RUN CC=clang-19 meson setup /build -Dtests=false -Ddebug=false && ninja -C /build bin/fencelockd bin/fencelock

@@ -1,6 +1,7 @@
 """libfencelock as a distribution would have it: installed into a folder, found by pkg-config, linked shared and static,
 used by a newcomer's program under valgrind. Usage: installed.py BUILD_DIR"""
 import json
+import itertools
 import os
 import re
 import shlex
@@ -127,12 +128,13 @@ class Installed(unittest.TestCase):
         headers = sorted(os.listdir(os.path.join(self.prefix, "include", "fencelock")))
         self.assertEqual(headers, ["admin.h", "election.h", "fence_postgresql.h", "fence_sqlite.h", "fencelock.h",
                                    "inspect.h", "lease.h"])
-        for language in ("c99", "c++11"):
+        # The sources are C23, but users include the headers with older compilers, such as Debian's own.
+        for compiler, language in itertools.product({"cc", "/usr/bin/cc"}, ("c99", "c++11")):
             for header in headers:
                 source = os.path.join(self.dir, f"{header}.{'c' if language == 'c99' else 'cc'}")
                 with open(source, "w") as file:
                     file.write(f"#include <fencelock/{header}>\n")
-                output_of("cc", f"-std={language}", "-Wall", "-Wextra", "-Werror", "-pedantic", "-fsyntax-only",
+                output_of(compiler, f"-std={language}", "-Wall", "-Wextra", "-Werror", "-pedantic", "-fsyntax-only",
                           f"-I{self.prefix}/include", *shlex.split(output_of("pkg-config", "--cflags", "libpq")), source)
 
     def test_what_the_headers_promise_is_exported_and_nothing_else(self):

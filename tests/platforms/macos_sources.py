@@ -11,7 +11,7 @@ class Macos(Case):
         zig = output(TOP / "scripts/conda-env", "zig=0.15.2") + "/zig"
         assembly = self.directory() / "out.s"
         output(zig, "cc", "-target", "aarch64-macos", "-Wall", "-Werror=implicit-function-declaration", "-S", "-O0",
-               f"-I{TOP}/src", f"-I{TOP}/include", f"-I{TOP}/packaging/dist/compat/macos", *options,
+               "-std=gnu2x", f"-I{TOP}/src", f"-I{TOP}/include", f"-I{TOP}/packaging/dist/compat/macos", *options,
                "-include", "linux_api.h", "-o", assembly, source)
         return assembly.read_text()
 

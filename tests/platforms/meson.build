@@ -13,6 +13,7 @@ foreach name, needs : {
     'package_contents': [[], packages],
     'arm64_build': [['long'], []],
     'arm64_emulated': [['long'], both_programs],
+    'oldest_clang': [['long'], both_programs],
     'macos_sources': [['long'], []],
     'new_openssl': [['long'], []],
     'setuptools_build': [['tooling'], []],

@@ -1,4 +1,5 @@
 """scripts/toolchains refuses old versions, our files agree with it, and scripts/python-env keeps only what is whole."""
+import os
 import re
 import shutil
 import unittest
@@ -70,6 +71,11 @@ class Compilers(Case):
     def test_the_users_choice_is_refused_rather_than_replaced(self):
         env = self.machine(cc="-D__GNUC__=16", clang="-D__clang__ -D__clang_major__=18") | {"CC": "clang"}
         self.assertIn("clang is missing or too old", run(TOOLCHAINS, "cc", env=env, code=1).stderr)
+
+    def test_meson_refuses_an_old_compiler_before_it_compiles_our_sources(self):
+        old = write_script(self.directory() / "cc", 'exec /usr/bin/cc -U__GNUC__ -D__GNUC__=12 "$@"')
+        said = run("meson", "setup", self.directory(), TOP, env=os.environ | {"CC": old}, code=1).stdout
+        self.assertIn("at least GCC 16 or Clang 19", said)
 
 
 class PythonEnv(Case):

@@ -8,7 +8,8 @@ import tempfile
 
 import released
 
-FLAGS = ["-D_GNU_SOURCE", "-Isrc", "-Ibench", "-Itests/unit", "-Ibuild/proto", "-ffunction-sections",
+CC = os.environ.get("CC", "cc")
+FLAGS = ["-std=gnu2x", "-D_GNU_SOURCE", "-Isrc", "-Ibench", "-Itests/unit", "-Ibuild/proto", "-ffunction-sections",
          "-Wl,--gc-sections,--wrap=fl_machine_apply"]
 LAYERS = ["node", "protocol", "access", "identity", "core", "placement", "base"]
 UNIT = "tests/unit/test.c"
@@ -41,7 +42,7 @@ libraries = [build / f"src/{layer}/libfencelock-{layer}.a" for layer in LAYERS]
 with tempfile.TemporaryDirectory() as scratch:
     for sources, arguments, entries in PROGRAMS:
         files = [find(build.parent, pattern) for pattern in sources]
-        subprocess.run(["cc", *FLAGS, "-o", f"{scratch}/program", f"{released.HERE}/log_recorder.c", *files,
+        subprocess.run([CC, *FLAGS, "-o", f"{scratch}/program", f"{released.HERE}/log_recorder.c", *files,
                         *libraries, "build/proto/libfencelock-proto.a", "-lcmocka", "-lprotobuf-c", "-lcrypto"],
                        cwd=build.parent, check=True)
         subprocess.run([f"{scratch}/program", *arguments], check=True,
