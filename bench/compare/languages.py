@@ -1,5 +1,6 @@
 """Installs and builds the programs of clients/, on current runtimes. A command still lacks the server's address."""
 import shutil
+import sys
 import tempfile
 from abc import ABC, abstractmethod
 from functools import cached_property, partial
@@ -11,7 +12,6 @@ from frameworks.go import building
 from frameworks.installing import INSTALL_SECONDS, conda, installed
 from frameworks.java import maven
 from frameworks.node import runtime
-from frameworks.python import environment
 from scenarios.package_load import CLIENTS, PYTHON_LOCKS
 
 from . import versions
@@ -127,8 +127,8 @@ class Python(Language):
 
     def __init__(self, scratch: str) -> None:
         super().__init__(scratch)
-        self.python = conda(f"python={environment.LATEST}") / "python3"
-        self.modules = installed(f"compare-python-{environment.LATEST}", [self.PINS], self.install)
+        self.python = Path(sys.executable)
+        self.modules = installed(f"compare-python-{sys.implementation.cache_tag}", [self.PINS], self.install)
 
     def install(self, directory: Path) -> None:
         rig.run(self.python, "-m", "venv", directory / "venv", timeout=INSTALL_SECONDS)

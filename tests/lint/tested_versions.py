@@ -7,7 +7,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 VERSION = r"(\d+(?:\.\d+)*)"
 # For each language: its files in tests/frameworks, and the text before a pinned version.
 FILES = {"Java": ["java/boot*/pom.xml", "java/tracing/pom.xml", "java/redis-locks/pom.xml", "java/toolchain.py"],
-         "Python": ["python/requirements*.txt", "applications/python/requirements.txt", "moving/requirements.txt"],
+         "Python": ["python/requirements*.txt", "applications/python/requirements.txt", "moving/requirements.txt",
+                    "../../clients/python/pyproject.toml"],
          "Go": ["go/go.mod", "go/building.py", "go/shop/db.go", "migrations/projects.py"],
          "Node.js": ["node/package.json", "node/runtime.py", "applications/node/package.json", "moving/package.json"]}
 PINS = {
@@ -16,7 +17,7 @@ PINS = {
              "MyBatis": "<mybatis.version>", "MyBatis-Spring": "<mybatis-spring.version>",
              "OpenTelemetry": "<opentelemetry.version>", "Redisson": "<redisson.version>",
              "Spring Integration": "<spring-integration.version>"},
-    "Python": {"Python": "requirements-", **{
+    "Python": {"Python": 'requires-python = ">=', **{
         name: rf"(?im)^{name}(?:\[.*\])?=="
         for name in ("Django", "SQLAlchemy", "Alembic", "psycopg", "asyncpg", "FastAPI", "Celery", "APScheduler")},
         "OpenTelemetry": "opentelemetry-sdk==", "redis-py": "(?m)^redis==",

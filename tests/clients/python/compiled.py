@@ -16,7 +16,7 @@ from case import HERE, Case
 from frameworks.installing import INSTALL_SECONDS, installed
 from rig import PATIENCE, run
 
-COMPILERS = {"nuitka": ("nuitka==4.4.2", ["-m", "nuitka", "--module", "--lto=no", "--no-pyi-file"]),
+COMPILERS = {"nuitka": ("nuitka==4.5.3", ["-m", "nuitka", "--module", "--lto=no", "--no-pyi-file"]),
              "cython": ("cython==3.3.2", ["-m", "Cython.Build.Cythonize", "--inplace"])}
 
 

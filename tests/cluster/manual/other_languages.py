@@ -133,7 +133,7 @@ class CSharp(Language, unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        programs = output(f"{ROOT}/scripts/conda-env", "dotnet-sdk=8", timeout=900).strip()
+        programs = output(f"{ROOT}/scripts/conda-env", "dotnet-sdk=10", timeout=900).strip()
         root = os.path.realpath(f"{programs}/../lib/dotnet")
         home = cls.enterClassContext(tempfile.TemporaryDirectory())
         # The build asks no server, and leaves no process behind.

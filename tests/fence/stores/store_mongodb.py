@@ -24,7 +24,7 @@ class MongoSuite(RecordSuite):
     def setUpClass(cls):
         port = free_port()
         cls.enterClassContext(programs.serving([
-            f"{programs.from_conda('mongodb=8.0')}/mongod", "--bind_ip", "127.0.0.1", "--port", port, "--dbpath", ".",
+            f"{programs.from_conda('mongodb=8.3')}/mongod", "--bind_ip", "127.0.0.1", "--port", port, "--dbpath", ".",
             "--nounixsocket", "--setParameter", "diagnosticDataCollectionEnabled=false", *cls.replication], port))
         if cls.replication:
             with pymongo.MongoClient("127.0.0.1", port, directConnection=True) as client:

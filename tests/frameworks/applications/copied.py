@@ -5,6 +5,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 import uuid
@@ -12,10 +13,10 @@ import uuid
 from fence.postgres import Postgres
 from fence.provider_answers import DECLINED, PAID, UNCONFIRMED, answering
 from fence.stores import texts
-from frameworks.installing import CACHE, INSTALL_SECONDS, conda
+from frameworks.installing import CACHE, INSTALL_SECONDS
 from frameworks.java import toolchain
 from frameworks.java.maven import FRUGAL, MAVEN, build
-from frameworks.python.environment import HERE as PYTHON_PINS, LATEST
+from frameworks.python.environment import HERE as PYTHON_PINS
 from frameworks.replicas import replaced
 from rig import BIN, BUILD, PATIENCE, ROOT, free_port, run, throw_away_node, wait_for
 
@@ -150,7 +151,7 @@ class Django(Application, unittest.TestCase):
     @classmethod
     def install(cls):
         venv = cls.directory.parent / "venv"
-        run(conda(f"python={LATEST}") / "python3", "-m", "venv", venv, timeout=INSTALL_SECONDS)
+        run(sys.executable, "-m", "venv", venv, timeout=INSTALL_SECONDS)
         cls.environment.update(PATH=f"{venv}/bin:{os.environ['PATH']}", PIP_COMPILE="0", PYTHONDONTWRITEBYTECODE="",
                                PIP_CONSTRAINT=str(PYTHON_PINS / "constraints.txt"))
         cls.shell('pip install "$BUILD"/clients/python/package/*.whl', BUILD=BUILD)

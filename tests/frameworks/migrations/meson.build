@@ -1,6 +1,5 @@
 # The kit and its guards under the migration tools and Django's views, on Debian's PostgreSQL or on the newest.
 foreach name, run : {
-    'migrations_debian': ['migrating.py', 'debian'],
     'migrations_current': ['migrating.py', 'current'],
     'migrations_blocks': ['blocks.py', 'debian'],
     'django_admin': ['admin_site.py', 'debian'],

@@ -134,7 +134,7 @@ class Guards(test.TestCase):
 
 
 class Django5(Django):
-    new_project = staticmethod(functools.partial(projects.Django, release="3.11"))
+    new_project = staticmethod(functools.partial(projects.Django, release="older"))
 
     def test_a_replaced_column_is_not_silent(self):
         """This release drops a column with CASCADE."""

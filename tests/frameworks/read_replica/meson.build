@@ -1,11 +1,9 @@
 # The recipes with a read replica that is behind.
-foreach release : ['3.11', '3.15']
-    test('read_replica_python_' + release, python,
-        args: [files('../python/environment.py'), release, python.full_path(), files('in_python.py')],
-        env: python_environment,
-        depends: [python_installed, frameworks_programs],
-        suite: ['frameworks', 'long'], timeout: 900)
-endforeach
+test('read_replica_python', python,
+    args: [files('../python/environment.py'), 'current', python.full_path(), files('in_python.py')],
+    env: python_environment,
+    depends: [python_installed, frameworks_programs],
+    suite: ['frameworks', 'long'], timeout: 900)
 
 # The arguments, and the package.
 foreach name, program : {
