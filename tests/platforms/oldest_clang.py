@@ -1,4 +1,4 @@
-"""The oldest Clang that we support accepts the product's sources without a warning, whichever compiler built them."""
+"""The oldest Clang that we support accepts our sources without a warning, whichever compiler built them."""
 import json
 import shlex
 import unittest
@@ -11,10 +11,11 @@ class OldestClang(unittest.TestCase):
         clang = f"clang-{output(TOP / 'scripts/toolchains', 'version', 'clang')}"
         entries = json.loads((BUILD / "compile_commands.json").read_text())
         commands = {entry["file"]: entry["command"] for entry in reversed(entries)
-                    if entry["file"].startswith(("../src/", "../bin/", "../examples/"))}
+                    if entry["file"].startswith(("../src/", "../bin/", "../examples/", "../tests/", "../bench/"))}
         self.assertGreater(len(commands), 100)
         for file, command in commands.items():
-            options = [word for word in shlex.split(command) if word.startswith(("-I", "-isystem", "-D", "-W", "-std"))]
+            words = shlex.split(command.replace("-include ", "-include"))
+            options = [word for word in words if word.startswith(("-I", "-isystem", "-include", "-D", "-W", "-std"))]
             with self.subTest(file):
                 done = run(clang, "-fsyntax-only", "-Werror", *options, file, cwd=BUILD)
                 self.assertEqual(done.returncode, 0, done.stderr)

@@ -291,8 +291,10 @@ static void end_well(int number)
 static void crash(void *ctx, int code, struct fl_lock *lock, const struct fl_error_info *error)
 {
     (void)ctx, (void)code, (void)lock, (void)error;
+    bool handler_ended_the_process = false;
+
     raise(SIGSEGV);
-    EXPECT(!"the application's handler saw the crash");
+    EXPECT(handler_ended_the_process);
 }
 
 /* The application's own crash handler, or its language's runtime, hears of faults in callbacks. */

@@ -34,7 +34,7 @@ static void give_up(struct fast_call *call)
     fl_buf_deinit(&call->response);
 }
 
-static void enter(struct fast_caller *caller, int state, uint64_t for_ms_max)
+static void enter(struct fast_caller *caller, typeof(caller->state) state, uint64_t for_ms_max)
 {
     give_up(&caller->calls[FAST_CALL_FIRST]);
     give_up(&caller->calls[FAST_CALL_SECOND]);
