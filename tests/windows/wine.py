@@ -25,7 +25,8 @@ class Wine:
 
     def __init__(self, directory):
         self.app = directory / "größere app"  # Java 17 starts only from paths in the local code page
-        self.programs = conda("--platform=win-64", "python=3.12", "nodejs=22", "openjdk=17")
+        # conda-forge has no Python 3.15 for Windows yet.
+        self.programs = conda("--platform=win-64", "python=3.14", "nodejs=22", "openjdk=17")
         self.env = {
             "WINEPREFIX": str(directory / "prefix"), "WINEDEBUG": "-all", "LC_ALL": "C.UTF-8", "DISPLAY": "",
             # No download of .NET and a browser, no desktop or menu entries, and no debugger that waits after a crash.
