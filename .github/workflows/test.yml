@@ -123,10 +123,7 @@ jobs:
           npm install ./dist/fencelock-[0-9]*.tgz
           node app.js load
       - name: Java
-        run: |
-          mvn --batch-mode --file dist/fencelock-[0-9]*.pom dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=jars
-          cp dist/fencelock-[0-9]*[0-9].jar dist/jars
-          java -cp 'dist/jars/*;.' App.java load
+        run: java --enable-native-access=ALL-UNNAMED -cp dist/fencelock-[0-9]*[0-9].jar App.java load
       - name: Go
         working-directory: clients/go
         run: go test ./internal/clock
