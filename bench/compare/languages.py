@@ -74,6 +74,7 @@ class Java(Language):
     PEER_WARM_UP_S = 35  # on two cores, Redisson doubles its rate between the 10th and the 25th second
     POM = CLIENTS / "java/pom.xml"
     MAIN_JOB_POM = CLIENTS / "java/main-job.xml"  # apart, so that jetcd and Redisson each keep their Netty
+    JNA = "/usr/share/java/jna.jar"  # for the package of 0.13.0
 
     def __init__(self, scratch: str) -> None:
         super().__init__(scratch)
@@ -99,7 +100,7 @@ class Java(Language):
                 "-cp", f"{classes}:{jars}"]
 
     def ours(self, package: Path) -> dict[str, Command]:
-        java = self.compiled(f"{package}/fencelock.jar:/usr/share/java/jna.jar", "FencelockLoad")
+        java = self.compiled(f"{package}/fencelock.jar:{self.JNA}", "FencelockLoad")
         return {"Java": [*java, "FencelockLoad"]}
 
     def peers(self, style: str) -> list[Peer]:
@@ -107,11 +108,11 @@ class Java(Language):
                 Peer("Curator", "zookeeper", [*self.with_peers, "CuratorLoad"], self.PEER_WARM_UP_S)]
 
     def versions(self) -> dict[str, str]:
-        return {"Java": versions.printed_by(self.jdk / "java", "--version"), "JNA": versions.of_debian("libjna-java"),
+        return {"Java": versions.printed_by(self.jdk / "java", "--version"),
                 **pinned(self.POM, {"Redisson": r"redisson\D*", "Curator": r"curator\D*"})}
 
     def main_job(self, package: Path) -> Command:
-        jars = f"{package}/fencelock.jar:/usr/share/java/jna.jar:{self.jars(self.MAIN_JOB_POM)}"
+        jars = f"{package}/fencelock.jar:{self.JNA}:{self.jars(self.MAIN_JOB_POM)}"
         return [*self.compiled(jars, "MainJob"), "MainJob"]
 
     def main_job_versions(self) -> dict[str, str]:

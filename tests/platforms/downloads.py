@@ -210,12 +210,13 @@ class Clients(Download):
         self.assertEqual([len(list(DIST.glob(pattern))) for pattern in ("*.jar", "*.pom")], [6, 2])
         (self.app / "First.java").write_text(JAVA)
         jar = shutil.copy(download(CORE_JAR), self.app)
-        self.assert_locks("java", "-cp", f"{jar}:/usr/share/java/jna.jar", "First.java")
+        self.assert_locks("java", "-cp", jar, "First.java")
         files = self.unpacked(CORE_JAR)
+        native = files / "dev/fencelock/native"
         for libc, cpu in LINUX:
-            folder = f"linux-{cpu.replace('_', '-')}{'-musl' if libc == 'musl' else ''}"
-            self.assert_is_library(files / folder / "libfencelock.so", libc, cpu)
-        self.assert_is_library(files / "darwin-aarch64/libfencelock.dylib", "macos", "aarch64")
+            folder = f"linux-{cpu.replace('x86_64', 'amd64')}{'/musl' if libc == 'musl' else ''}"
+            self.assert_is_library(native / folder / "libfencelock.so", libc, cpu)
+        self.assert_is_library(native / "mac-aarch64/libfencelock.dylib", "macos", "aarch64")
         self.assertEqual(next(files.rglob("pom.xml")).read_text(), download("fencelock-[0-9]*.pom").read_text())
 
 

@@ -16,7 +16,7 @@ from rig import BUILD, ROOT, run
 from seeded import package_bugs
 
 SECONDS = 1800
-JAVAC = "javac", "-J-XX:TieredStopAtLevel=1", "--release", "17"  # like the jars: some tests run on that JDK
+JAVAC = "javac", "-J-XX:TieredStopAtLevel=1", "--release", "25"
 PYTHON_INSTALLED = f"{BUILD}/tests/clients/python-installed"
 # A program that does not compile or start has found nothing.
 FAILED_CASE = re.compile(r"^(?:--- FAIL: |FAIL: |\d+\) )(\w+)", re.MULTILINE)
@@ -47,8 +47,7 @@ def before_installed(installed):
 
 def java_jar(copy):
     jar = f"{BUILD}/clients/java/package/fencelock.jar"
-    run(*JAVAC, "-cp", f"{jar}:/usr/share/java/jna.jar",
-        *(copy / file for file in package_bugs.JAVA_CLAIM), timeout=SECONDS)
+    run(*JAVAC, "-cp", jar, *(copy / file for file in package_bugs.JAVA_CLAIM), timeout=SECONDS)
     return {jar: f"{copy}:{jar}"}
 
 

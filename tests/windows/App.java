@@ -56,7 +56,7 @@ public class App {
         }
     }
 
-    /** Threads start while the library's threads end, which is where JNA can deadlock. */
+    /** Threads start while a callback thread ends, which deadlocks if the JVM has attached that thread. */
     static int useClient() throws Exception {
         var threads = Executors.newCachedThreadPool();
         var client = connect();

@@ -163,10 +163,9 @@ class Java(NativePackage, Case):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        wine.call("javac", "-J-XX:TieredStopAtLevel=1", "--release", "17", "-encoding", "UTF-8", "-d", "classes", "-cp",
-                  "fencelock.jar:jna.jar", HERE / "App.java",
-                  *CLIENTS.rglob("Interpreter.java"), *CLIENTS.rglob("Pause.java"))
-        java = [wine.java, "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8"]
+        wine.call("javac", "-J-XX:TieredStopAtLevel=1", "--release", "24", "-d", "classes", "-cp", "classes",
+                  HERE / "App.java", *CLIENTS.rglob("Interpreter.java"), *CLIENTS.rglob("Pause.java"))
+        java = [wine.java, "-XX:+UseSerialGC", "--enable-native-access=ALL-UNNAMED"]
         cls.app = [*java, "-XX:TieredStopAtLevel=1", "-Xms16m", "-Xmx16m", "-XX:+AlwaysPreTouch", "App"]
         cls.interpreter = [*java, "-XX:-UseCountedLoopSafepoints", "-XX:CompileCommand=quiet",
                            "-XX:CompileCommand=BackgroundCompilation,Pause::spin,false", "Interpreter"]
@@ -174,7 +173,7 @@ class Java(NativePackage, Case):
     def test_copies_of_the_library_do_not_pile_up(self):
         folder = wine.app / "unpacked"
         for _ in range(3):
-            self.windows(wine.java, f"-Djna.tmpdir={windows_path(folder)}", *self.app[1:], "lock")
+            self.windows(wine.java, f"-Dfencelock.tmpdir={windows_path(folder)}", *self.app[1:], "lock")
         self.assertEqual(sum(b"fl_client_new" in file.read_bytes() for file in folder.iterdir()), 1)
 
 

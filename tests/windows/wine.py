@@ -2,7 +2,6 @@
 
 The first use installs the packages from build/dist into DIRECTORY."""
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -24,9 +23,9 @@ class Wine:
     """A Windows in a directory."""
 
     def __init__(self, directory):
-        self.app = directory / "größere app"  # Java 17 starts only from paths in the local code page
-        # conda-forge has no Python 3.15 for Windows yet.
-        self.programs = conda("--platform=win-64", "python=3.14", "nodejs=22", "openjdk=17")
+        self.app = directory / "größere app"  # Java starts only from paths in the local code page
+        # The newest releases that conda-forge has for Windows (README.md).
+        self.programs = conda("--platform=win-64", "python=3.14", "nodejs=22", "openjdk=24")
         self.env = {
             "WINEPREFIX": str(directory / "prefix"), "WINEDEBUG": "-all", "LC_ALL": "C.UTF-8", "DISPLAY": "",
             # No download of .NET and a browser, no desktop or menu entries, and no debugger that waits after a crash.
@@ -36,10 +35,11 @@ class Wine:
         self.package_paths = {
             "PYTHONPATH": windows_path(self.app), "PYTHONIOENCODING": "utf-8", "PYTHONDONTWRITEBYTECODE": "",
             "NODE_PATH": windows_path(self.app / "node_modules"),
-            "CLASSPATH": ";".join(windows_path(self.app / name) for name in ("fencelock.jar", "jna.jar", "classes")),
+            "CLASSPATH": ";".join(windows_path(self.app / name) for name in ("classes", "fencelock.jar")),
         }
         self.python, self.node = self.programs / "python.exe", self.programs / "node.exe"
         self.java = self.programs / "Library/lib/jvm/bin/java.exe"
+        self.env["JAVA_TOOL_OPTIONS"] = f"-Djava.security.properties={windows_path(HERE / 'java.security')}"
 
     def command(self, *words, with_pipes=True):
         """A command for Linux. Each Path becomes a path of Windows."""
@@ -80,12 +80,9 @@ class Wine:
         self.call(npm / "node", npm / "npm", "install", "--os=win32", "--cpu=x64", "--ignore-scripts", "--no-audit",
                   "--no-fund", "--prefer-offline", *dist.glob("fencelock-[0-9]*.tgz"))
         shutil.copy(*dist.glob("fencelock-[0-9]*[0-9].jar"), self.app / "fencelock.jar")
-        jna = re.search(r"jna</artifactId>\s*<version>(.*)<", (TOP / "clients/java/pom.xml").read_text())[1]
-        cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-        # Debian's JNA lacks the part for Windows.
-        self.call("mvn", "--batch-mode", f"-Dmaven.repo.local={cache}/fencelock/maven",
-                  "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy",
-                  f"-Dartifact=net.java.dev.jna:jna:{jna}", "-Dmdep.stripVersion", f"-DoutputDirectory={self.app}")
+        # Java 24 has the same java.lang.foreign, but refuses the jar's classes. The jar still supplies the library.
+        self.call("javac", "-J-XX:TieredStopAtLevel=1", "--release", "24", "-d", "classes",
+                  *TOP.glob("clients/java/dev/fencelock/*.java"))
         self.compile("with_pipes")
 
 

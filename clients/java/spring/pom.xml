@@ -19,7 +19,7 @@
     <url>https://github.com/fencelock/fencelock</url>
   </scm>
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <fencelock.output>${project.basedir}/../../../build/clients/java/maven</fencelock.output>
   </properties>
@@ -71,6 +71,21 @@
     </resources>
     <plugins>
       <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion><version>25</version></requireJavaVersion>
+                <requireMavenVersion><version>3.10</version></requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.16.0</version>
         <configuration><compilerArgs><arg>-Xlint:all,-classfile</arg></compilerArgs></configuration>
@@ -93,7 +108,7 @@
         <plugins>
           <plugin>
             <artifactId>maven-source-plugin</artifactId>
-            <version>3.4.0</version> <!-- later ones refuse Debian 12's Maven -->
+            <version>3.5.0</version>
             <configuration><includes><include>dev/**/*.java</include></includes></configuration>
             <executions><execution><goals><goal>jar-no-fork</goal></goals></execution></executions>
           </plugin>

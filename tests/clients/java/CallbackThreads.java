@@ -5,12 +5,17 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.stream.LongStream;
+import java.util.stream.Stream;
 
 /** Observes the library's callback threads. */
 public class CallbackThreads {
     static LongStream ids() {
         return Thread.getAllStackTraces().keySet().stream().filter(thread -> thread.getName().equals("fencelock-callbacks"))
-            .mapToLong(Thread::getId);
+            .mapToLong(Thread::threadId);
+    }
+
+    static boolean isInACallback(StackTraceElement[] stack) {
+        return Stream.of(stack).anyMatch(frame -> frame.getMethodName().equals("callWith"));
     }
 
     /** Whether a release on this executor needs a callback. A background release is quick however slow the node is. */
@@ -20,7 +25,7 @@ public class CallbackThreads {
         try (Client client = new Client(options.backgroundRelease())) {
             Lock lock = client.acquireAsync("observed", Client.FOREVER, new LockOptions()).get();
             long id = ids().filter(each -> !others.contains(each)).findAny().orElseThrow();
-            while (threads.getThreadInfo(id, 1).getStackTrace().length > 0) // still in the callback of the grant
+            while (isInACallback(threads.getThreadInfo(id, Integer.MAX_VALUE).getStackTrace())) // of the grant
                 Thread.sleep(1);
             long before = threads.getThreadAllocatedBytes(id);
             CompletableFuture.runAsync(lock::close, executor).get();

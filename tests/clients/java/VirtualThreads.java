@@ -9,7 +9,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
 import java.util.stream.Stream;
 
-/** With one carrier thread and a stopped node, each call waits while other virtual threads run. Needs Java 21. */
+/** With one carrier thread and a stopped node, each call waits while other virtual threads run. */
 public class VirtualThreads {
     static void signalNode(String signal) throws Exception {
         var pids = ProcessHandle.current().descendants().map(process -> Long.toString(process.pid()));

@@ -14,8 +14,8 @@ from rig import ROOT, output, throw_away_node
 
 GRADLE = "gradle=9.3.1", "openjdk=25"
 POM = """<project><modelVersion>4.0.0</modelVersion><groupId>shop</groupId><artifactId>shop</artifactId>
-    <version>1</version><dependencies>%s</dependencies><properties><maven.compiler.source>17</maven.compiler.source>
-    <maven.compiler.target>17</maven.compiler.target></properties></project>"""
+    <version>1</version><dependencies>%s</dependencies>
+    <properties><maven.compiler.release>25</maven.compiler.release></properties></project>"""
 
 
 def from_the_page(language):
@@ -53,7 +53,7 @@ class NewProject(unittest.TestCase):
         (self.project / "pom.xml").write_text(POM % from_the_page("xml").replace(">fencelock<", ">fencelock-spring<"))
         self.build("mvn", "-B", "compile", f"{toolchain.DEPENDENCY_PLUGIN}:build-classpath", "-Dmdep.outputFile=jars")
         jars = (self.project / "jars").read_text()
-        self.assertEqual([jar.split("/")[-3] for jar in jars.split(":")], ["fencelock-spring", "fencelock", "jna"])
+        self.assertEqual([jar.split("/")[-3] for jar in jars.split(":")], ["fencelock-spring", "fencelock"])
         self.assertIn("with token", self.build("java", *FRUGAL, "-cp", f"target/classes:{jars}", "First"))
 
     def gradle(self, script, task):
@@ -101,7 +101,7 @@ class Release(unittest.TestCase):
                                                       cwd=ROOT, code=1))
         toolchain.build("sh", "-ec", f"{compile_library}; {package}", cwd=ROOT)
         with zipfile.ZipFile(*out.glob("fencelock/*.jar")) as jar:
-            self.assertRegex(" ".join(jar.namelist()), r"linux-\S+/libfencelock.so")
+            self.assertRegex(" ".join(jar.namelist()), r"native/linux-\S+/libfencelock.so")
 
     def test_maven_and_make_pack_the_same_files(self):
         def files(path):
@@ -118,7 +118,7 @@ class Kotlin(unittest.TestCase):
         def install(directory):
             (directory / source.name).write_text(recipes.inserted(source.read_text()))
             toolchain.build("java", *FRUGAL, "-cp", jars, "org.jetbrains.kotlin.cli.jvm.K2JVMCompiler", "-no-stdlib",
-                            "-no-reflect", "-jvm-target", "17", "-cp", jars, "-d", directory, directory / source.name)
+                            "-no-reflect", "-jvm-target", "25", "-cp", jars, "-d", directory, directory / source.name)
 
         classes = installed("java-kotlin-classes", [source, source.parent / "pom.xml", *recipes.FILES], install)
         self.assertEqual(output("java", *FRUGAL, "-cp", f"{classes}:{jars}", "CancelKt").splitlines(), [

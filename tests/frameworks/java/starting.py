@@ -23,7 +23,7 @@ def kotlin_class_path(class_path):
 
     def compile_kotlin(directory, *arguments):
         toolchain.build("java", *toolchain.FRUGAL, "-cp", jars, "org.jetbrains.kotlin.cli.jvm.K2JVMCompiler",
-                        "-no-stdlib", "-no-reflect", "-java-parameters", "-jvm-target", "17",
+                        "-no-stdlib", "-no-reflect", "-java-parameters", "-jvm-target", "25",
                         "-cp", f"{jars}:{class_path}", "-d", directory, *arguments)
 
     def install(directory):

@@ -12,7 +12,7 @@ from rig import BUILD, ROOT
 HERE = pathlib.Path(__file__).resolve().parent
 PACKAGE = pathlib.Path(ROOT, "clients/java")
 JAR = pathlib.Path(BUILD, "clients/java/package/fencelock.jar").resolve()
-CORE = f"{JAR}:/usr/share/java/jna.jar"
+CORE = str(JAR)
 JDKS = {"boot3": "openjdk=17", "boot4": "openjdk=25"}
 VERSIONS_PLUGIN = "org.codehaus.mojo:versions-maven-plugin:2.23.0"
 

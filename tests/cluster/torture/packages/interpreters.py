@@ -10,7 +10,7 @@ from rig import BUILD, ROOT, environment
 
 BUILT, SOURCES = f"{BUILD}/tests/clients", f"{ROOT}/tests/clients"
 JAVA = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
-JAVA_JARS = f"{BUILD}/clients/java/package/fencelock.jar:/usr/share/java/jna.jar"
+JAVA_JARS = f"{BUILD}/clients/java/package/fencelock.jar"
 COMMANDS = {
     "c": [f"{BUILT}/interpreter"],
     "python": [sys.executable, f"{SOURCES}/python/interpreter.py", "threads"],
