@@ -19,7 +19,7 @@ SECONDS = 1800
 JAVAC = "javac", "-J-XX:TieredStopAtLevel=1", "--release", "25"
 PYTHON_INSTALLED = f"{BUILD}/tests/clients/python-installed"
 # A program that does not compile or start has found nothing.
-FAILED_CASE = re.compile(r"^(?:--- FAIL: |FAIL: |\d+\) )(\w+)", re.MULTILINE)
+FAILED_CASE = re.compile(r"^(?:--- FAIL: |FAIL: |  JUnit Jupiter:\w+:)(\w+)", re.MULTILINE)
 
 
 def go_tests(*selection):

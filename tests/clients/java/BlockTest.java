@@ -1,8 +1,8 @@
 import static java.time.Duration.ZERO;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertSame;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.fail;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.fail;
 
 import dev.fencelock.*;
 import java.time.Duration;
@@ -14,25 +14,22 @@ import java.util.concurrent.FutureTask;
 import java.util.concurrent.SubmissionPublisher;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** Work that does not stay on the thread that has requested its lock. */
+@Timeout(200)
 public class BlockTest {
     static final TestNode node = TestNode.start();
     static final Client client = connect();
-
-    @Rule
-    public Timeout patience = Timeout.seconds(200);
 
     /** A test that waits for this timeout fails. */
     static Client connect() {
         return new Client(new ClientOptions().endpoints(node.endpoints()).ttl(Duration.ofHours(1)).timeout(Duration.ofHours(1)));
     }
 
-    @AfterClass
+    @AfterAll
     public static void stop() {
         client.close();
         node.close();

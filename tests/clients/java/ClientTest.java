@@ -1,7 +1,7 @@
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
@@ -17,23 +17,20 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.BooleanSupplier;
 import java.util.regex.Pattern;
-import org.junit.AfterClass;
-import org.junit.BeforeClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** The Java package against a real cluster. */
+@Timeout(200)
 public class ClientTest {
     static final Duration NO_WAIT = Duration.ZERO;
     static final String TOOL = System.getenv("FENCELOCK_BIN") + "/fencelock";
     static Process cluster;
     static String endpoints;
 
-    @Rule
-    public Timeout patience = Timeout.seconds(200);
-
-    @BeforeClass
+    @BeforeAll
     public static void startCluster() throws IOException {
         cluster = new ProcessBuilder(TOOL, "dev", "--nodes", "1", "--port", "0", "--json")
             .redirectError(ProcessBuilder.Redirect.INHERIT).start();
@@ -42,7 +39,7 @@ public class ClientTest {
         endpoints = found.group(1);
     }
 
-    @AfterClass
+    @AfterAll
     public static void stopCluster() throws InterruptedException {
         cluster.destroy();
         cluster.waitFor();

@@ -1,7 +1,7 @@
 import static java.time.Duration.ZERO;
 import static java.util.concurrent.TimeUnit.SECONDS;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
@@ -16,20 +16,17 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Predicate;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** A close that meets a listener or a grant. */
+@Timeout(60)
 public class ClosingTest {
     static final Duration HOUR = Duration.ofHours(1);
     static final TestNode node = TestNode.start();
 
-    @Rule
-    public Timeout patience = Timeout.seconds(60);
-
-    @AfterClass
+    @AfterAll
     public static void stop() {
         node.close();
     }
@@ -152,7 +149,7 @@ public class ClosingTest {
                 LockSupport.parkNanos((long) delayNanos);
                 boolean isGivenUp = waysToGiveUp.get(i % waysToGiveUp.size()).test(answer);
                 closed.get();
-                assertEquals(name, isGivenUp, other.describe(name).holders().isEmpty());
+                assertEquals(isGivenUp, other.describe(name).holders().isEmpty(), name);
                 delayNanos *= isGivenUp ? 1.1 : 0.8;
             }
         }

@@ -1,8 +1,8 @@
 import static java.time.Duration.ZERO;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.*;
 import java.io.ByteArrayInputStream;
@@ -24,19 +24,16 @@ import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.logging.Logger;
 import java.util.stream.IntStream;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.function.ThrowingRunnable;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.function.Executable;
 
 /** The rules of the contract that take a form of their own in Java. */
+@Timeout(200)
 public class LanguageTest {
     static final TestNode node = TestNode.start();
     static final Client client = connect();
-
-    @Rule
-    public Timeout patience = Timeout.seconds(200);
 
     /** A test that waits for this timeout fails. */
     static Client connect() {
@@ -44,7 +41,7 @@ public class LanguageTest {
         return new Client(new ClientOptions().endpoints(List.of(node.endpoints())).ttl(hour).timeout(hour));
     }
 
-    @AfterClass
+    @AfterAll
     public static void stop() {
         client.close();
         node.close();
@@ -89,7 +86,7 @@ public class LanguageTest {
 
     @Test
     public void wrongArgumentsAreNamed() {
-        Map.<String, ThrowingRunnable>of(
+        Map.<String, Executable>of(
             "name", () -> client.election(null, new ElectionOptions()),
             "wait", () -> client.acquire("a", null),
             "options", () -> client.acquire("a", ZERO, null),
@@ -105,7 +102,7 @@ public class LanguageTest {
 
     @Test
     public void wrongSetsAndLeasesAreNamed() {
-        Map.<String, ThrowingRunnable>of(
+        Map.<String, Executable>of(
             "names", () -> client.acquireAll(Arrays.asList("a", null), ZERO),
             "name", () -> Member.shared("a\0b"),
             "value", () -> new LockOptions().value("a\0b"),
@@ -165,7 +162,7 @@ public class LanguageTest {
         Fence a = Fence.of("a", 1001), b = Fence.of("b", 1002);
         Duration wait = Duration.ofMillis(4321);
         String expected = statementsOf(a.and(b).waitAtMost(wait));
-        assertTrue(expected, List.of("1001", "1002", "4321").stream().allMatch(expected::contains));
+        assertTrue(List.of("1001", "1002", "4321").stream().allMatch(expected::contains), expected);
         for (Fence both : List.of(a.waitAtMost(wait).and(b), a.and(b.waitAtMost(wait)), b.and(a).waitAtMost(wait)))
             assertEquals(expected, statementsOf(both));
     }
@@ -286,12 +283,12 @@ public class LanguageTest {
         for (Exception error : List.of(new LockLost("lost"), new FenceException("BLOCKED", "", null),
             new SQLException("PgBouncer", "08P01"), new SQLException("full", "53300"), new SQLException("starting", "57P03"),
             new SQLException("idle", "25P03"), new SQLException("broken", "08S01"), new SQLException("deadlock", "40001")))
-            assertTrue(error.toString(), Fence.isRetryable(new RuntimeException(error)));
+            assertTrue(Fence.isRetryable(new RuntimeException(error)), error.toString());
         var cycle = new RuntimeException();
         cycle.initCause(new RuntimeException(cycle));
         for (Exception error : List.of(new LostAfterCommit("done", null), new LockTimeout("busy"), new SQLException(), cycle,
             new FenceException("NO_KIT", "", null), new SQLException("guard", "FL003"), new SQLException("unique", "23505")))
-            assertFalse(error.toString(), Fence.isRetryable(error));
+            assertFalse(Fence.isRetryable(error), error.toString());
     }
 
     @Test

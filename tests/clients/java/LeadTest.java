@@ -1,6 +1,6 @@
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertSame;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.*;
 import java.sql.SQLException;
@@ -9,21 +9,18 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.atomic.AtomicInteger;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** A leader whose steps run in a pool, so that their errors arrive wrapped. */
+@Timeout(200)
 public class LeadTest {
     static final TestNode node = TestNode.start();
     static final Client client = new Client(
         new ClientOptions().endpoints(node.endpoints()).ttl(Duration.ofMinutes(10)).timeout(Duration.ofMinutes(1)));
 
-    @Rule
-    public Timeout patience = Timeout.seconds(200);
-
-    @AfterClass
+    @AfterAll
     public static void stop() {
         client.close();
         node.close();

@@ -1,6 +1,6 @@
 import static java.time.Duration.ZERO;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
@@ -14,21 +14,18 @@ import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Phaser;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** What a client keeps of a lease that the program no longer refers to. */
+@Timeout(60)
 public class LeaseTest {
     static final Duration HOUR = Duration.ofHours(1);
     static final TestNode node = TestNode.start();
     static final Client client = new Client(new ClientOptions().endpoints(node.endpoints()).timeout(HOUR));
 
-    @Rule
-    public Timeout patience = Timeout.seconds(60);
-
-    @AfterClass
+    @AfterAll
     public static void stop() {
         client.close();
         node.close();

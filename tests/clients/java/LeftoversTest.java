@@ -1,6 +1,6 @@
 import static java.time.Duration.ZERO;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import com.sun.management.UnixOperatingSystemMXBean;
 import dev.fencelock.Client;
@@ -22,26 +22,23 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.function.ThrowingRunnable;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.function.Executable;
 
 /** However a call ends, nothing of it stays in a process that runs for months. */
+@Timeout(120)
 public class LeftoversTest {
     static final int CYCLES = 5;
     static final Duration HOUR = Duration.ofHours(1);
     static final TestNode node = TestNode.start();
     static final Client client = connect();
 
-    @Rule
-    public Timeout patience = Timeout.seconds(120);
-
     /** Locks, elections and clients whose native objects must be freed. */
     final List<Object> owners = new ArrayList<>();
 
-    @AfterClass
+    @AfterAll
     public static void stop() {
         client.close();
         node.close();
@@ -82,11 +79,11 @@ public class LeftoversTest {
         return counts;
     }
 
-    void assertNothingGrows(ThrowingRunnable cycle) throws Throwable {
-        cycle.run();
+    void assertNothingGrows(Executable cycle) throws Throwable {
+        cycle.execute();
         Map<String, Integer> before = census(), grown;
         for (int i = 0; i < CYCLES; i++)
-            cycle.run();
+            cycle.execute();
         long end = System.nanoTime() + Duration.ofSeconds(60).toNanos();
         do {
             Thread.sleep(20);
@@ -124,10 +121,10 @@ public class LeftoversTest {
     @Test
     public void interruptedWaits() throws Throwable {
         node.hold("busy");
-        List<ThrowingRunnable> waits = List.of(client.reentrantLock("busy")::lockInterruptibly,
+        List<Executable> waits = List.of(client.reentrantLock("busy")::lockInterruptibly,
             () -> client.acquire("busy", HOUR, new LockOptions().lease(HOUR)));
         assertNothingGrows(() -> {
-            for (ThrowingRunnable wait : waits) {
+            for (Executable wait : waits) {
                 var end = new FutureTask<>(() -> assertThrows(InterruptedException.class, wait));
                 var thread = new Thread(end);
                 thread.start();

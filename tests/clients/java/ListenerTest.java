@@ -1,9 +1,9 @@
 import static java.time.Duration.ZERO;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
@@ -20,13 +20,13 @@ import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.logging.Logger;
-import org.junit.After;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** Notices while a listener or the log blocks, or no thread can start. */
+@Timeout(60)
 public class ListenerTest {
     static final int PATIENCE_SECONDS = 20;
     static final TestNode node = TestNode.start();
@@ -35,17 +35,14 @@ public class ListenerTest {
     final Client client = new Client(new ClientOptions().endpoints(node.endpoints()).ttl(Duration.ofHours(1)));
     final CompletableFuture<Boolean> unblocked = new CompletableFuture<>();
 
-    @Rule
-    public Timeout patience = Timeout.seconds(60);
-
-    @After
+    @AfterEach
     public void close() {
         log.setFilter(null);
         unblocked.complete(false);
         client.close();
     }
 
-    @AfterClass
+    @AfterAll
     public static void stop() {
         node.close();
     }

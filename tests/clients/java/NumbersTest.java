@@ -1,8 +1,8 @@
 import static java.time.Duration.ZERO;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;
@@ -21,22 +21,19 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 import java.util.stream.IntStream;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** Units of time, limits, and the codes of databases. */
+@Timeout(120)
 public class NumbersTest {
     static final Duration PAUSE = Duration.ofMillis(200), HOUR = Duration.ofHours(1);
     static final long START = System.nanoTime();
     static final TestNode node = TestNode.start();
     static final Client client = new Client(new ClientOptions().endpoints(node.endpoints()).ttl(HOUR).timeout(HOUR));
 
-    @Rule
-    public Timeout patience = Timeout.seconds(120);
-
-    @AfterClass
+    @AfterAll
     public static void stop() {
         client.close();
         node.close();
@@ -56,7 +53,7 @@ public class NumbersTest {
     static void assertWaitsInVain(Callable<Boolean> wait) throws Exception {
         long start = System.nanoTime();
         assertFalse(wait.call());
-        assertTrue("the wait has ended early", System.nanoTime() - start > PAUSE.toNanos() / 2);
+        assertTrue(System.nanoTime() - start > PAUSE.toNanos() / 2, "the wait has ended early");
     }
 
     @Test
@@ -74,7 +71,7 @@ public class NumbersTest {
             history.holds().get(1).endedAgo(), history.completeFor(), history.lossesCompleteFor());
         Duration most = Duration.ofNanos(System.nanoTime() - START).plusSeconds(10);
         for (Duration age : ages)
-            assertTrue(ages.toString(), age.compareTo(PAUSE.dividedBy(2)) > 0 && age.compareTo(most) < 0);
+            assertTrue(age.compareTo(PAUSE.dividedBy(2)) > 0 && age.compareTo(most) < 0, ages.toString());
     }
 
     @Test
@@ -109,7 +106,7 @@ public class NumbersTest {
                     Thread.sleep(20);
                 for (int i = 0; i < 10; i++)
                     client.acquireAll(names, ZERO, large).close();
-                assertTrue("unread events: " + unread(watch), unread(watch) < 1800);
+                assertTrue(unread(watch) < 1800, "unread events: " + unread(watch));
                 for (int i = 0; i < 2000; i++)
                     assertEquals(i % 100 < 50 ? WatchEvent.Kind.GRANTED : WatchEvent.Kind.ENDED, watch.take().kind());
             }
@@ -119,9 +116,9 @@ public class NumbersTest {
     @Test
     public void eachCodeOfAnEndedTransactionIsRetryable() {
         for (String state : "08006 08P01 25006 25P03 25P04 25S03 40001 40P01 53300 57P01 57P02 57P03 57P05 FL001".split(" "))
-            assertTrue(state, Fence.isRetryable(new SQLException("failed", state)));
+            assertTrue(Fence.isRetryable(new SQLException("failed", state)), state);
         for (int number : List.of(1020, 1040, 1042, 1043, 1047, 1053, 1080, 1152, 1153, 1154, 1155, 1156, 1157, 1158, 1159,
                 1160, 1161, 1180, 1184, 1213, 1251, 1792, 1836, 1927, 2002, 2003, 2006, 2013, 2055, 3101, 4031, 32001, 32007))
-            assertTrue("error " + number, Fence.isRetryable(new SQLException("failed", "HY000", number)));
+            assertTrue(Fence.isRetryable(new SQLException("failed", "HY000", number)), "error " + number);
     }
 }

@@ -1,6 +1,6 @@
 package page;
 
-import static org.junit.Assert.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import dev.fencelock.Client;
 import dev.fencelock.ClientOptions;

@@ -1,7 +1,7 @@
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.*;
 import java.time.Duration;
@@ -9,21 +9,18 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
-import org.junit.AfterClass;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
 /** FencedLock and FencedReadWriteLock keep the promises of java.util.concurrent.locks. */
+@Timeout(200)
 public class ThreadLockTest {
     static final TestNode node = TestNode.start();
     static final Client client =
         new Client(new ClientOptions().endpoints(node.endpoints()).ttl(Duration.ofHours(1)).timeout(Duration.ofMinutes(1)));
 
-    @Rule
-    public Timeout patience = Timeout.seconds(200);
-
-    @AfterClass
+    @AfterAll
     public static void stop() {
         client.close();
         node.close();

@@ -11,7 +11,7 @@ from rig import throw_away_node
 NEED_A_FRAMEWORK = (  # tests/frameworks/java runs these
     "Spring", "ShedLock", "JPA without Spring", "Spring and ShedLock", "HTTP status codes", "Test a locked method")
 WRAPPER = """
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 import dev.fencelock.*;
 import java.nio.file.Path;
 import java.time.Duration;

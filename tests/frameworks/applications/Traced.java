@@ -1,4 +1,4 @@
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import dev.fencelock.*;
 import io.opentelemetry.api.trace.*;

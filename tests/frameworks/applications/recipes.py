@@ -164,7 +164,7 @@ class Languages(WithDatabase):
             source.write_text(text)
             run("javac", "-cp", classes, "-d", source.parent, source, HERE / "Traced.java")
             done = run("java", *toolchain.FRUGAL, "-cp", classes, "Traced", code=code)
-        self.assertIn("expected:<[lock wait UNSET]>", done.stderr)
+        self.assertIn("expected: <[lock wait UNSET]>", done.stderr)
 
 
 unittest.main(verbosity=2)

@@ -13,4 +13,4 @@ TESTS = toolchain.test_classes("shop", "jobs")
 
 java = toolchain.java(sys.argv[1], is_crossed="crossed" in sys.argv[2:])
 with Shop(payments.TABLES + "CREATE TABLE booking (cents bigint); GRANT CREATE ON DATABASE shop TO payouts") as shop:
-    subprocess.run([*java, "org.junit.runner.JUnitCore", *TESTS], env=shop.environment, check=True)
+    subprocess.run([*java, *toolchain.junit(*TESTS)], env=shop.environment, check=True)

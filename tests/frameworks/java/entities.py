@@ -17,4 +17,4 @@ with Postgres("-c fsync=off -c search_path=public", tcp=True) as server, tempfil
         *start, class_path = java
         java = [*start, f"{enhanced}:{class_path}", "-Denhanced=true"]
     subprocess.run([*java, f"-Ddatabase=jdbc:postgresql://127.0.0.1:{server.port}/postgres?user=fencelock",
-                    "org.junit.runner.JUnitCore", *TESTS], check=True)
+                    *toolchain.junit(*TESTS)], check=True)

@@ -25,5 +25,5 @@ with tempfile.TemporaryDirectory() as resources, Postgres("-c fsync=off", tcp=Tr
         pathlib.Path(resources, name).write_text(text)
     subprocess.run([*java, f"{resources}:{class_path}",
                     f"-Dpostgresql=jdbc:postgresql://127.0.0.1:{server.port}/postgres?user=fencelock",
-                    "org.junit.runner.JUnitCore", *toolchain.test_classes("first")],
+                    *toolchain.junit(*toolchain.test_classes("first"))],
                    env=os.environ | {"PATH": f"{BIN}:{os.environ['PATH']}"}, check=True)

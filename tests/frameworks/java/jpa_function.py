@@ -7,4 +7,4 @@ from frameworks.java import toolchain
 java = toolchain.java("boot3")
 with databases.mysql() as database:
     subprocess.run([*java, f"-Ddatabase=jdbc:mariadb://127.0.0.1:{database.address}/payouts?user=root",
-                    "org.junit.runner.JUnitCore", "jpa.OwnFunction"], check=True)
+                    *toolchain.junit("jpa.OwnFunction")], check=True)

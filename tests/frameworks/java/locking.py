@@ -43,5 +43,5 @@ boot, store = sys.argv[1:]
 java = toolchain.java(boot, without=["jooq", "flyway"], is_crossed=(boot, store) == ("boot3", "mariadb"))
 with Bed(nodes=1) as bed, {"postgresql": postgresql, "mariadb": mariadb}[store]() as (url, client, claim):
     rival = f"""echo "BEGIN; {claim}('account/7', $FENCELOCK_TOKEN); {DEBIT}; COMMIT;" | {shlex.join(client)}"""
-    subprocess.run([*java, f"-Ddatabase={url}", f"-Drival={rival}", "org.junit.runner.JUnitCore", *TESTS],
+    subprocess.run([*java, f"-Ddatabase={url}", f"-Drival={rival}", *toolchain.junit(*TESTS)],
                    env=bed.environment() | {"PATH": f"{BIN}:{os.environ['PATH']}"}, check=True)

@@ -54,8 +54,7 @@ def locked():
 def first_steps():
     return {"lock errors": example("HTTP status codes", page=SPRING),
             "locked method with a short wait": replaced(locked()["locked method"], {'"30s"': '"200ms"'}),
-            "locked test": replaced(example("Test a locked method", page=SPRING),
-                                    {"\nvoid ": "\npublic void "}),  # for JUnit 4
+            "locked test": example("Test a locked method", page=SPRING),
             "reactor": example("Hold a lock", page=REACTOR)}
 
 

@@ -41,7 +41,7 @@ with throw_away_node() as endpoints, tempfile.TemporaryDirectory() as directory:
     with contextlib.closing(sqlite3.connect(f"{directory}/payouts")) as database:
         database.executescript(pathlib.Path(ROOT, "fence/sqlite.sql").read_text())
     subprocess.run([*java, f"{class_path}:{kotlin_class_path(class_path)}",
-                    f"-Ddatabase=jdbc:sqlite:{directory}/payouts", "org.junit.runner.JUnitCore", *TESTS],
+                    f"-Ddatabase=jdbc:sqlite:{directory}/payouts", *toolchain.junit(*TESTS)],
                    env=os.environ | {"FENCELOCK_ENDPOINTS": endpoints}, check=True)
 
 bare = run(*toolchain.java(boot, without=DATABASE_JARS), "startup.WithoutDatabase", timeout=300)

@@ -53,6 +53,12 @@ def test_classes(*packages):
     return chosen
 
 
+def junit(*classes):
+    """The main class and the arguments that run these classes of tests."""
+    return ["org.junit.platform.console.ConsoleLauncher", "execute", "--disable-banner", "--disable-ansi-colors",
+            "--fail-if-no-tests", *(f"--select-class={name}" for name in classes)]
+
+
 def java(boot, without=(), is_crossed=False):
     """The command that runs a class of these tests. `without`: parts of the names of jars to leave out.
     `is_crossed`: on the JDK of the other Spring Boot."""

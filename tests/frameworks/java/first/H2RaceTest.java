@@ -1,7 +1,7 @@
 package first;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.Fence;
 import dev.fencelock.LockLost;
@@ -15,7 +15,7 @@ import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** Holders with different tokens race for new rows of H2's fence, in each mode and isolation level. */
 public class H2RaceTest {
@@ -64,7 +64,7 @@ public class H2RaceTest {
                                 increment(connection, id, token, gate::await);
                             commits.incrementAndGet();
                         } catch (SQLException | LockLost error) {
-                            assertTrue(error.toString(), Fence.isRetryable(error));
+                            assertTrue(Fence.isRetryable(error), error.toString());
                         }
                     }
                 }
@@ -80,7 +80,7 @@ public class H2RaceTest {
         for (String mode : List.of("", ";MODE=PostgreSQL;DATABASE_TO_LOWER=TRUE", ";MODE=MySQL;IGNORECASE=TRUE")) {
             for (int isolation : List.of(Connection.TRANSACTION_READ_COMMITTED, Connection.TRANSACTION_REPEATABLE_READ,
                 Connection.TRANSACTION_SERIALIZABLE))
-                assertEquals(mode + " " + isolation, 0, lostUpdates(mode, isolation, true));
+                assertEquals(0, lostUpdates(mode, isolation, true), mode + " " + isolation);
         }
     }
 

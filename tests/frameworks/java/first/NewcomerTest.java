@@ -1,7 +1,7 @@
 package first;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.Client;
 import dev.fencelock.Fence;
@@ -17,9 +17,9 @@ import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
-import org.junit.Before;
-import org.junit.Test;
-import org.junit.runner.RunWith;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.context.annotation.Bean;
@@ -29,7 +29,7 @@ import org.springframework.http.ResponseEntity;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.test.context.ContextConfiguration;
 import org.springframework.test.context.bean.override.convention.TestBean;
-import org.springframework.test.context.junit4.SpringRunner;
+import org.springframework.test.context.junit.jupiter.SpringExtension;
 import org.springframework.test.web.servlet.request.MockMvcRequestBuilders;
 import org.springframework.test.web.servlet.setup.MockMvcBuilders;
 import org.springframework.transaction.annotation.Transactional;
@@ -43,7 +43,7 @@ interface Invoices extends JpaRepository<NewcomerTest.Invoice, String> {}
 // RECIPE lock errors
 
 /** The Java page's method, line for schema.sql, error handler and test, with Spring Boot's defaults and so on H2. */
-@RunWith(SpringRunner.class)
+@ExtendWith(SpringExtension.class)
 @ContextConfiguration(classes = NewcomerTest.Shop.class)
 public class NewcomerTest {
     static final int RACERS = 4;
@@ -111,7 +111,7 @@ public class NewcomerTest {
 
     // RECIPE locked test
 
-    @Before
+    @BeforeEach
     public void reset() {
         node.reset();
         jdbc.update("DELETE FROM fencelock_fence");
@@ -167,7 +167,7 @@ public class NewcomerTest {
         assertEquals(200, statusOf(this::pay, new AllErrors(), new LockErrors()));
         node.hold("account/7");
         assertEquals(409, statusOf(this::pay, new AllErrors(), new LockErrors()));
-        assertEquals("the control", 500, statusOf(this::pay, new AllErrors()));
+        assertEquals(500, statusOf(this::pay, new AllErrors()), "the control");
     }
 
     @EnableAutoConfiguration

@@ -1,8 +1,8 @@
 package first;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.Fence;
 import dev.fencelock.FenceException;
@@ -10,9 +10,9 @@ import dev.fencelock.LockLost;
 import java.sql.Connection;
 import java.util.List;
 import javax.sql.DataSource;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.TemporaryFolder;
+import java.nio.file.Path;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.builder.SpringApplicationBuilder;
@@ -25,8 +25,8 @@ public class SchemaTest {
     @EnableAutoConfiguration
     static class Empty {}
 
-    @Rule
-    public TemporaryFolder folder = new TemporaryFolder();
+    @TempDir
+    Path folder;
 
     static ConfigurableApplicationContext start(List<Class<?>> beans, String... properties) {
         return new SpringApplicationBuilder(beans.toArray(Class<?>[]::new)).web(WebApplicationType.NONE)
@@ -40,7 +40,7 @@ public class SchemaTest {
 
     void claimInH2File(long token, String profile, String settings) throws Exception {
         try (var spring = start(List.of(Empty.class), "spring.profiles.active=" + profile,
-                "spring.datasource.url=jdbc:h2:file:" + folder.getRoot() + "/shop" + settings)) {
+                "spring.datasource.url=jdbc:h2:file:" + folder + "/shop" + settings)) {
             Fence.of("a", token).run(spring.getBean(DataSource.class), Connection::getSchema);
         }
     }

@@ -1,8 +1,8 @@
 package first;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.Client;
 import dev.fencelock.spring.Locked;
@@ -16,8 +16,8 @@ import org.aspectj.lang.ProceedingJoinPoint;
 import org.aspectj.lang.annotation.Around;
 import org.aspectj.lang.annotation.Aspect;
 import org.aspectj.lang.annotation.Before;
-import org.junit.Test;
-import org.junit.function.ThrowingRunnable;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.context.annotation.Bean;
@@ -164,10 +164,10 @@ public class ShardTest {
 
     @Test
     public void anAspectThatWouldChooseTooLateIsRefused() {
-        for (ThrowingRunnable call : List.<ThrowingRunnable>of(() -> databaseBehind(Unordered.class),
+        for (Executable call : List.<Executable>of(() -> databaseBehind(Unordered.class),
             () -> databaseOf(TransactionsFirst.class, Sharded.class, Notes.class, Ordered.class))) {
             String message = assertThrows(IllegalStateException.class, call).getMessage();
-            assertTrue(message, message.contains("@Order(0)") && message.contains("@Order(Ordered.LOWEST_PRECEDENCE)"));
+            assertTrue(message.contains("@Order(0)") && message.contains("@Order(Ordered.LOWEST_PRECEDENCE)"), message);
         }
     }
 

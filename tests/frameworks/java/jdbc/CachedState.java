@@ -1,6 +1,6 @@
 package jdbc;
 
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.Fence;
 import dev.fencelock.LockLost;
@@ -8,7 +8,7 @@ import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** With useLocalTransactionState, Connector/J skips a rollback unless a successful statement has reported a transaction. */
 public class CachedState {

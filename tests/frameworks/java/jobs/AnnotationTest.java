@@ -1,8 +1,8 @@
 package jobs;
 
 import static jobs.Replica.jdbc;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.*;
 import dev.fencelock.spring.*;
@@ -10,13 +10,13 @@ import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import net.javacrumbs.shedlock.core.LockingTaskExecutor.Task;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.transaction.annotation.Transactional;
 
 /** A transactional job outlasts its lockAtMostFor between two writes, with the page's configuration. */
+@Timeout(200)
 public class AnnotationTest {
     public static class Transfer {
         @SchedulerLock(name = "transfer", lockAtMostFor = "1s")
@@ -27,9 +27,6 @@ public class AnnotationTest {
             jdbc.update("INSERT INTO booking VALUES (100)");
         }
     }
-
-    @Rule
-    public Timeout patience = Timeout.seconds(200);
 
     static void transfer(Class<?> locks, Task between) throws Throwable {
         jdbc.update("DELETE FROM booking");

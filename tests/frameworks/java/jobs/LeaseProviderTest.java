@@ -3,7 +3,7 @@ package jobs;
 import static dev.fencelock.spring.FencelockProvider.currentLock;
 import static java.time.Duration.ZERO;
 import static java.time.Duration.ofSeconds;
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.spi.ILoggingEvent;
@@ -18,7 +18,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.logging.LogManager;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.support.AbstractBeanDefinition;
 import org.springframework.context.support.GenericApplicationContext;
@@ -58,7 +58,7 @@ public class LeaseProviderTest extends ProviderCase {
                 throw new IOException();
             }));
         }
-        assertTrue(warnings.toString(), warnings.toString().contains(name + " could not release its lock"));
+        assertTrue(warnings.toString().contains(name + " could not release its lock"), warnings.toString());
         assertHeldFor(ZERO);
     }
 
@@ -86,7 +86,7 @@ public class LeaseProviderTest extends ProviderCase {
         CompletableFuture.delayedExecutor(500, TimeUnit.MILLISECONDS).execute(ending::unlock);
         context.close();
         awaitRelease();
-        assertTrue(warnings.toString(), warnings.toString().contains("stuck could not release its lock"));
+        assertTrue(warnings.toString().contains("stuck could not release its lock"), warnings.toString());
         assertFalse(other.describe(name + "/stuck").holders().isEmpty());
     }
 

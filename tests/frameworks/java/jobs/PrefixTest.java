@@ -1,12 +1,13 @@
 package jobs;
 
-import static org.junit.Assert.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import dev.fencelock.spring.FencelockProvider;
 import java.util.ArrayList;
 import java.util.List;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 
 /** Two services have a job of the same name, and two replicas each, with the page's configuration. */
@@ -29,13 +30,15 @@ public class PrefixTest {
         return runs;
     }
 
-    @Test(timeout = 200_000)
+    @Test
+    @Timeout(200)
     public void eachServiceRunsItsJobOnce() {
         assertEquals(List.of("billing/cleanup", "shipping/cleanup"),
             runsOf(BillingLocks.class, BillingLocks.class, ShippingLocks.class, ShippingLocks.class));
     }
 
-    @Test(timeout = 200_000)
+    @Test
+    @Timeout(200)
     public void controlWithAnEmptyPrefixTheSecondServiceSkipsItsJob() {
         assertEquals(List.of("cleanup"), runsOf(Locks.class, Locks.class, Locks.class, Locks.class));
     }

@@ -2,7 +2,7 @@ package jobs;
 
 import static dev.fencelock.spring.FencelockProvider.currentLock;
 import static java.time.Duration.ZERO;
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import dev.fencelock.*;
 import dev.fencelock.spring.FencelockProvider;
@@ -12,21 +12,16 @@ import java.util.concurrent.*;
 import java.util.logging.Logger;
 import net.javacrumbs.shedlock.core.*;
 import net.javacrumbs.shedlock.core.LockingTaskExecutor.Task;
-import org.junit.*;
-import org.junit.rules.TestName;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.*;
 
 /** A provider and a node. Each test has a lock with its own name. */
+@Timeout(200)
 public abstract class ProviderCase {
     static final Duration HOUR = Duration.ofHours(1);
     static final Logger log = Logger.getLogger("dev.fencelock");
     static TestNode node;
     static Client other;
 
-    @Rule
-    public Timeout patience = Timeout.seconds(200);
-    @Rule
-    public TestName test = new TestName();
     final Client client = connect();
     final FencelockProvider provider = providerOf(client);
     final BlockingQueue<String> warnings = new LinkedBlockingQueue<>();
@@ -47,25 +42,25 @@ public abstract class ProviderCase {
         assertThrows(LockLost.class, () -> currentLock().extend(HOUR));
     }
 
-    @BeforeClass
+    @BeforeAll
     public static void start() {
         node = TestNode.start();
         other = connect();
     }
 
-    @Before
-    public void listen() {
-        name = test.getMethodName();
+    @BeforeEach
+    public void listen(TestInfo test) {
+        name = test.getTestMethod().orElseThrow().getName();
         log.setFilter(entry -> !entry.getMessage().contains(name) || !warnings.add(entry.getMessage())); // not an earlier test's
     }
 
-    @After
+    @AfterEach
     public void disconnect() {
         client.close();
         log.setFilter(null);
     }
 
-    @AfterClass
+    @AfterAll
     public static void stop() {
         other.close();
         node.close();

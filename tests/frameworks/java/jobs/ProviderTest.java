@@ -3,7 +3,7 @@ package jobs;
 import static dev.fencelock.spring.FencelockProvider.currentLock;
 import static java.time.Duration.ZERO;
 import static java.time.Duration.ofSeconds;
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import dev.fencelock.*;
 import dev.fencelock.spring.FencelockProvider;
@@ -17,7 +17,7 @@ import java.util.stream.Stream;
 import net.javacrumbs.shedlock.core.*;
 import net.javacrumbs.shedlock.support.KeepAliveLockProvider;
 import net.javacrumbs.shedlock.support.LockException;
-import org.junit.*;
+import org.junit.jupiter.api.*;
 
 /** What ShedLock expects of a provider, and what ours adds. */
 public class ProviderTest extends ProviderCase {
@@ -39,7 +39,7 @@ public class ProviderTest extends ProviderCase {
         for (String prefix : new String[] {null, " ", "${spring.application.name}/", "jobs/${service:billing}/"}) {
             String message = assertThrows(InvalidArgument.class, () -> FencelockProvider.withLeases(client).withPrefix(prefix))
                 .getMessage();
-            assertTrue(message, message.contains(prefix == null || prefix.isBlank() ? "white space" : prefix));
+            assertTrue(message.contains(prefix == null || prefix.isBlank() ? "white space" : prefix), message);
         }
     }
 
@@ -169,6 +169,7 @@ public class ProviderTest extends ProviderCase {
     }
 
     @Test
+    @Timeout(value = 200, threadMode = Timeout.ThreadMode.SEPARATE_THREAD) // other tests leave jobs on their thread
     public void theCurrentLockBelongsToTheInnermostJobThatStillRuns() {
         SimpleLock outer = lock(HOUR, ZERO);
         SimpleLock inner = provider.lock(new LockConfiguration(Instant.now(), "inner", HOUR, ZERO)).orElseThrow();

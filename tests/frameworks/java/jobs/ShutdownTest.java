@@ -1,13 +1,14 @@
 package jobs;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.*;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.context.annotation.Bean;
@@ -53,7 +54,8 @@ public class ShutdownTest {
         }
     }
 
-    @Test(timeout = 200_000)
+    @Test
+    @Timeout(200)
     public void theJobIsNotifiedAndKeepsOthersOutUntilItHasStopped() throws Exception {
         try (TestNode node = TestNode.start();
              Client other = new Client(new ClientOptions().endpoints(node.endpoints()).timeout(Duration.ofMinutes(1)))) {

@@ -1,12 +1,12 @@
 package jpa;
 
 import jpa.Model.*;
-import org.junit.After;
-import org.junit.Test;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
 
 /** If the check itself fails, fence() refuses and says so. */
 public class FailedWatchTest extends Request {
-    @After
+    @AfterEach
     public void repair() {
         Salting.onRead = () -> {};
     }

@@ -1,11 +1,11 @@
 package jpa;
 
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import java.util.function.IntConsumer;
 import jpa.Model.*;
 import org.hibernate.SessionFactory;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** A program that uses only what it has loaded after its last claim succeeds. */
 public class LoadedAgainTest extends Request {

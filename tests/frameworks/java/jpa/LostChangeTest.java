@@ -1,10 +1,10 @@
 package jpa;
 
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import jpa.Model.*;
 import org.hibernate.LazyInitializationException;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** Programs that change an old entity, and do not save it in that transaction. */
 public class LostChangeTest extends Request {
@@ -132,7 +132,7 @@ public class LostChangeTest extends Request {
         });
         assertBalances(70, 100);
         rivalLeaves60();
-        assertEquals("the check has left its copy in the session", 60, account(1).balance);
+        assertEquals(60, account(1).balance, "the check has left its copy in the session");
     }
 
     @Test

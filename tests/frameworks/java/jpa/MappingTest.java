@@ -1,17 +1,17 @@
 package jpa;
 
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import jpa.Model.*;
 import org.hibernate.Hibernate;
 import org.hibernate.LazyInitializationException;
-import org.junit.Before;
-import org.junit.Test;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
 import org.springframework.transaction.TransactionSystemException;
 
 /** Composite keys, inheritance, and what bytecode enhancement leaves unloaded. */
 public class MappingTest extends Request {
-    @Before
+    @BeforeEach
     public void insertRows() {
         rival("""
             INSERT INTO stock (aisle, shelf, amount) VALUES (1, 2, 0);

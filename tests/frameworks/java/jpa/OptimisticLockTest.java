@@ -4,7 +4,7 @@ import static jakarta.persistence.LockModeType.*;
 
 import java.util.List;
 import jpa.Model.*;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** A claim does not silently turn off optimistic locking. */
 public class OptimisticLockTest extends Request {

@@ -2,7 +2,7 @@ package jpa;
 
 import java.util.concurrent.CompletableFuture;
 import jpa.Model.*;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
 

@@ -1,7 +1,7 @@
 package jpa;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.Fence;
 import dev.fencelock.FenceStore;
@@ -10,7 +10,7 @@ import jakarta.persistence.PersistenceException;
 import java.util.function.Consumer;
 import org.hibernate.SessionFactory;
 import org.hibernate.cfg.Configuration;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** JPA cannot commit after a failed statement, so a claim must not try a procedure that an older MySQL kit lacks. */
 public class OwnFunction {
@@ -24,8 +24,9 @@ public class OwnFunction {
         assertEquals(2, paymentsAfter(entities -> execute(entities, "DROP PROCEDURE fencelock_claim_all")));
         assertEquals(3, paymentsAfter(entities -> claim(entities, one)));
         assertEquals(4, paymentsAfter(entities -> claim(entities, several)));
-        assertEquals("the control must lose its payment silently", 4, paymentsAfter(entities ->
-            assertThrows(PersistenceException.class, () -> execute(entities, "CALL fencelock_claim_all('', NULL, 'join')"))));
+        assertEquals(4, paymentsAfter(entities ->
+            assertThrows(PersistenceException.class, () -> execute(entities, "CALL fencelock_claim_all('', NULL, 'join')"))),
+            "the control must lose its payment silently");
     }
 
     int paymentsAfter(Consumer<EntityManager> start) {

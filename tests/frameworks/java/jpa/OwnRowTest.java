@@ -4,7 +4,7 @@ import java.math.BigDecimal;
 import java.time.*;
 import java.util.*;
 import jpa.Model.*;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** A program inserts a row, claims, and saves the same object, whose values the database has stored in its own way. */
 public class OwnRowTest extends Request {

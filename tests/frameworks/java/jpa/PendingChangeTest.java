@@ -1,12 +1,12 @@
 package jpa;
 
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import dev.fencelock.FenceException;
 import java.math.BigDecimal;
 import java.util.*;
 import jpa.Model.*;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** A claim refuses the changes that it would discard, and nothing else. */
 public class PendingChangeTest extends Request {

@@ -1,6 +1,6 @@
 package jpa;
 
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import com.zaxxer.hikari.HikariDataSource;
 import dev.fencelock.Fence;
@@ -14,8 +14,8 @@ import java.util.logging.Logger;
 import java.util.stream.Stream;
 import jpa.Model.*;
 import org.hibernate.engine.spi.ManagedEntity;
-import org.junit.After;
-import org.junit.Before;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
 import org.springframework.data.jpa.repository.support.SimpleJpaRepository;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.orm.jpa.*;
@@ -52,7 +52,7 @@ public abstract class Request {
         return setup.getObject();
     }
 
-    @Before
+    @BeforeEach
     public void beginRequest() {
         resetRows(2);
         logger.setFilter(record -> {
@@ -63,7 +63,7 @@ public abstract class Request {
         TransactionSynchronizationManager.bindResource(factory, new EntityManagerHolder(view));
     }
 
-    @After
+    @AfterEach
     public void endRequest() {
         TransactionSynchronizationManager.unbindResource(factory);
         if (view.isOpen())
@@ -174,7 +174,7 @@ public abstract class Request {
     }
 
     void assertLogged(String pattern) {
-        assertTrue(log.toString(), log.stream().anyMatch(line -> line.matches("(?s)" + pattern + ".*")));
+        assertTrue(log.stream().anyMatch(line -> line.matches("(?s)" + pattern + ".*")), log.toString());
         log.clear();
     }
 

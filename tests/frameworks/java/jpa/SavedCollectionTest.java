@@ -3,14 +3,14 @@ package jpa;
 import java.util.HashSet;
 import java.util.Set;
 import jpa.Model.*;
-import org.junit.Before;
-import org.junit.Test;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
 
 /** A caller saves its old account, with loaded collections, after those of the current account have changed. */
 public class SavedCollectionTest extends Request {
     Account old;
 
-    @Before
+    @BeforeEach
     public void load() {
         rival("INSERT INTO account_tags VALUES (1, 'first')");
         old = account(1);

@@ -1,11 +1,11 @@
 package jpa;
 
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import jakarta.persistence.OptimisticLockException;
 import jpa.Model.*;
 import org.hibernate.Hibernate;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** Programs that save an old entity. That succeeds unless the entity is outdated. */
 public class SavedEntityTest extends Request {

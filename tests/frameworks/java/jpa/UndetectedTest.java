@@ -1,7 +1,7 @@
 package jpa;
 
 import jpa.Model.*;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** The wrong programs that docs/reference/losses.md lists as undetectable. Each commits a wrong balance. */
 public class UndetectedTest extends Request {

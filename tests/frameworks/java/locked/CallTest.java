@@ -1,10 +1,10 @@
 package locked;
 
 import static locked.Store.assertDebits;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertSame;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.InvalidArgument;
 import dev.fencelock.Lock;
@@ -20,8 +20,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
-import org.junit.After;
-import org.junit.Test;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -30,7 +30,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 public class CallTest extends WithEachOrm {
     static final Bank.Order ORDER = new Bank.Order(7, Bank.Kind.CARD);
 
-    @After
+    @AfterEach
     public void theLockIsReleased() {
         assertEquals(List.of(), client.describe("account/7").holders());
         assertThrows(IllegalStateException.class, LockedMethods::currentLock);

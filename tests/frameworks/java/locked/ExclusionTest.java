@@ -1,10 +1,9 @@
 package locked;
 
 import static locked.Store.assertDebits;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assume.assumeTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.LockLost;
 import dev.fencelock.spring.SpringFence;
@@ -18,7 +17,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import javax.sql.DataSource;
 import locked.Store.Work;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.mock.web.MockHttpServletRequest;
 import org.springframework.orm.jpa.support.OpenEntityManagerInViewInterceptor;
@@ -79,8 +78,7 @@ public class ExclusionTest extends WithEachOrm {
 
     @Test
     public void racersOnVirtualThreadsLoseNoDebit() throws Exception {
-        assumeTrue(Runtime.version().feature() >= 21);
-        race((ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null), 20, () -> bank.debit(7));
+        race(Executors.newVirtualThreadPerTaskExecutor(), 20, () -> bank.debit(7));
         assertDebits(100, 0);
     }
 
@@ -188,7 +186,7 @@ public class ExclusionTest extends WithEachOrm {
         transactions.executeWithoutResult(status -> Store.run(() -> {
             ledger.read(7);
             Store.inAnotherThread(() -> bank.debit(7)).join();
-            assertEquals("the control: the ORM has a cache", 0, ledger.read(7));
+            assertEquals(0, ledger.read(7), "the control: the ORM has a cache");
             client.acquire("account/7", Duration.ofMinutes(2)).runAndClose(lock -> {
                 SpringFence.fence(lock);
                 assertEquals(-1, ledger.read(7));

@@ -2,15 +2,15 @@ package locked;
 
 import static locked.Store.assertDebits;
 import static locked.Store.assertInTransaction;
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertSame;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.spring.LockedMethods;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import locked.Store.Work;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.event.TransactionalEventListener;
 import org.springframework.transaction.support.TransactionSynchronization;

@@ -1,7 +1,7 @@
 package locked;
 
 import static locked.Store.assertDebits;
-import static org.junit.Assert.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import dev.fencelock.Client;
 import dev.fencelock.Fence;
@@ -12,8 +12,8 @@ import jakarta.persistence.Id;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
 import locked.Store.Work;
-import org.junit.Before;
-import org.junit.Test;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.data.jpa.repository.JpaRepository;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -76,7 +76,7 @@ public class PageTest {
         second.get().join();
     }
 
-    @Before
+    @BeforeEach
     public void reset() {
         Store.reset();
     }

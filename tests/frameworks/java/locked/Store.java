@@ -1,9 +1,9 @@
 package locked;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertFalse;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.ClientOptions;
 import dev.fencelock.Fence;
@@ -14,7 +14,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
 import javax.sql.DataSource;
-import org.junit.function.ThrowingRunnable;
+import org.junit.jupiter.api.function.Executable;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 
@@ -45,9 +45,9 @@ final class Store {
         assertEquals(List.of(ofSeven, ofNine), sql.queryForList("SELECT -balance FROM account ORDER BY id", Long.class));
     }
 
-    static void assertInTransaction(ThrowingRunnable call) {
+    static void assertInTransaction(Executable call) {
         FenceException error = assertThrows(FenceException.class, call);
-        assertEquals(error.getMessage(), "IN_TRANSACTION", error.reason());
+        assertEquals("IN_TRANSACTION", error.reason(), error.getMessage());
         assertFalse(Fence.isRetryable(error));
     }
 
@@ -60,7 +60,7 @@ final class Store {
     static void await(BooleanSupplier condition) throws InterruptedException {
         Instant end = Instant.now().plusSeconds(120);
         while (!condition.getAsBoolean()) {
-            assertTrue("waited in vain", Instant.now().isBefore(end));
+            assertTrue(Instant.now().isBefore(end), "waited in vain");
             Thread.sleep(50);
         }
     }

@@ -1,32 +1,28 @@
 package locked;
 
-import static org.junit.Assert.assertNull;
+import static org.junit.jupiter.api.Assertions.assertNull;
 
 import dev.fencelock.Client;
-import java.util.List;
-import org.junit.After;
-import org.junit.Before;
-import org.junit.runner.RunWith;
-import org.junit.runners.Parameterized;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.params.Parameter;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.ApplicationContext;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
-@RunWith(Parameterized.class)
+@ParameterizedClass
+@ValueSource(strings = {"jpa", "mybatis"})
 public abstract class WithEachOrm {
-    @Parameterized.Parameter public String orm;
+    @Parameter public String orm;
 
     ApplicationContext spring;
     Bank bank;
     Client client;
     TransactionTemplate transactions;
 
-    @Parameterized.Parameters(name = "{0}")
-    public static List<String> orms() {
-        return List.of("jpa", "mybatis");
-    }
-
-    @Before
+    @BeforeEach
     public void start() {
         spring = Application.with(orm);
         bank = spring.getBean(Bank.class);
@@ -35,7 +31,7 @@ public abstract class WithEachOrm {
         Store.reset();
     }
 
-    @After
+    @AfterEach
     public void theInterferenceHasHappened() {
         assertNull(Ledger.beforeBegin.getAndSet(null));
         assertNull(Ledger.afterRead.getAndSet(null));

@@ -1,28 +1,28 @@
 package shop;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.Fence;
 import dev.fencelock.FenceStore;
 import java.nio.file.Files;
 import org.flywaydb.core.Flyway;
 import org.flywaydb.core.api.FlywayException;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.TemporaryFolder;
+import java.nio.file.Path;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 /** During a migration, Flyway keeps its own lock in an idle transaction on a second connection. */
 public class FlywayTest {
     static final String SLOW = "SELECT pg_sleep(12);"; // longer than the guide's timeout
 
-    @Rule
-    public TemporaryFolder migrations = new TemporaryFolder();
+    @TempDir
+    Path migrations;
 
     int migrate(String url, String schema, String sql) throws Exception {
-        Files.writeString(migrations.newFile("V1__first.sql").toPath(), sql);
-        return Flyway.configure().dataSource(url, null, null).schemas(schema).locations("filesystem:" + migrations.getRoot())
+        Files.writeString(migrations.resolve("V1__first.sql"), sql);
+        return Flyway.configure().dataSource(url, null, null).schemas(schema).locations("filesystem:" + migrations)
             .load().migrate().migrationsExecuted;
     }
 
@@ -35,7 +35,7 @@ public class FlywayTest {
     public void controlATimeoutForAllTransactionsStopsIt() {
         String url = Shop.URL + "&options=-c%20idle_in_transaction_session_timeout=10s";
         var error = assertThrows(FlywayException.class, () -> migrate(url, "stopped", SLOW));
-        assertTrue(error.toString(), Fence.isRetryable(error));
+        assertTrue(Fence.isRetryable(error), error.toString());
     }
 
     @Test

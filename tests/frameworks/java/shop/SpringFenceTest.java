@@ -1,6 +1,6 @@
 package shop;
 
-import static org.junit.Assert.*;
+import static org.junit.jupiter.api.Assertions.*;
 
 import dev.fencelock.*;
 import dev.fencelock.spring.SpringFence;
@@ -8,10 +8,10 @@ import jakarta.persistence.EntityManager;
 import java.time.Duration;
 import java.util.List;
 import javax.sql.DataSource;
-import org.junit.After;
-import org.junit.Before;
-import org.junit.Test;
-import org.junit.function.ThrowingRunnable;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
@@ -28,14 +28,14 @@ public class SpringFenceTest {
     AutoCloseable view;
     Account early;
 
-    @Before
+    @BeforeEach
     public void beginRequest() {
         jdbc.execute("DELETE FROM account; INSERT INTO account VALUES (7, 100)");
         view = Shop.openInView();
         early = account();
     }
 
-    @After
+    @AfterEach
     public void endRequest() throws Exception {
         view.close();
     }
@@ -62,7 +62,7 @@ public class SpringFenceTest {
         }
     }
 
-    static void assertRefused(String reason, ThrowingRunnable claim) {
+    static void assertRefused(String reason, Executable claim) {
         assertEquals(reason, assertThrows(FenceException.class, claim).reason());
     }
 
@@ -172,7 +172,7 @@ public class SpringFenceTest {
                 int backend = jdbc.queryForObject("SELECT pg_backend_pid()", Integer.class);
                 asAnotherProcess("SELECT pg_terminate_backend(" + backend + ", 60000)");
             }));
-            assertTrue(error.toString(), Fence.isRetryable(error));
+            assertTrue(Fence.isRetryable(error), error.toString());
             transact(() -> {
                 SpringFence.fence(fence);
                 account().balance -= 1;

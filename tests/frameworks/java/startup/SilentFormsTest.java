@@ -1,8 +1,8 @@
 package startup;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 import static startup.StartupTest.assertRefused;
 
 import dev.fencelock.spring.Locked;
@@ -15,9 +15,9 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.logging.Logger;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
-import org.junit.After;
-import org.junit.Before;
-import org.junit.Test;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
 import org.springframework.boot.CommandLineRunner;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.context.annotation.Bean;
@@ -29,12 +29,12 @@ public class SilentFormsTest {
     final Logger logger = Logger.getLogger("dev.fencelock");
     final List<String> warnings = new ArrayList<>();
 
-    @Before
+    @BeforeEach
     public void collectWarnings() {
         logger.setFilter(record -> !warnings.add(record.getMessage()));
     }
 
-    @After
+    @AfterEach
     public void noOtherWarningWasLogged() {
         logger.setFilter(null);
         assertEquals(List.of(), warnings);
@@ -114,7 +114,7 @@ public class SilentFormsTest {
             callThroughInterface(locked);
         for (String bean : List.of("older.ValueClass", "startup.NamedValueClass")) {
             var refusal = assertThrows(RuntimeException.class, () -> start(Class.forName(bean)));
-            assertTrue(refusal.getMessage(), refusal.getMessage().contains("Use a data class"));
+            assertTrue(refusal.getMessage().contains("Use a data class"), refusal.getMessage());
         }
         start(Class.forName("older.AllowedValueClass")).close();
     }

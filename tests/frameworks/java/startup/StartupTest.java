@@ -1,9 +1,10 @@
 package startup;
 
-import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertThrows;
-import static org.junit.Assert.assertTrue;
-import static org.junit.Assume.assumeTrue;
+import static org.junit.jupiter.api.Assertions.assertAll;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import dev.fencelock.Client;
 import dev.fencelock.spring.Locked;
@@ -16,9 +17,7 @@ import java.util.List;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
 import java.util.stream.Stream;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.ErrorCollector;
+import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.InitializingBean;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
@@ -32,13 +31,12 @@ import org.springframework.util.ReflectionUtils;
 
 /** Starts plain Spring with one bean at a time. */
 public class StartupTest {
-    @Rule public final ErrorCollector errors = new ErrorCollector();
-
     static void assertRefused(String remedy, Class<?>... beans) {
         String bean = beans[beans.length - 1].getSimpleName();
-        var error = assertThrows(bean, RuntimeException.class, () -> new AnnotationConfigApplicationContext(beans).close());
+        var error = assertThrows(RuntimeException.class, () -> new AnnotationConfigApplicationContext(beans).close(), bean);
         String message = NestedExceptionUtils.getMostSpecificCause(error).getMessage();
-        assertTrue(bean + ": " + message, message.matches("@Locked \\S+\\.(work|debit|afterPropertiesSet|close|shutdown) .*") && message.contains(remedy));
+        assertTrue(message.matches("@Locked \\S+\\.(work|debit|afterPropertiesSet|close|shutdown) .*")
+            && message.contains(remedy), bean + ": " + message);
     }
 
     static void assertLocks(Class<?> type) throws Exception {
@@ -51,22 +49,19 @@ public class StartupTest {
             Method work = Stream.of(ReflectionUtils.getAllDeclaredMethods(bean.getClass()))
                 .filter(method -> method.getName().equals("work")).findFirst().orElseThrow();
             work.setAccessible(true);
-            assertEquals(type.getName(), "a/1", work.invoke(bean, 1L));
+            assertEquals("a/1", work.invoke(bean, 1L), type.getName());
         }
     }
 
     @Test
     public void eachBeanIsLockedOrRefused() {
         assertTrue(Beans.class.getDeclaredClasses().length > 50);
-        for (Class<?> type : Beans.class.getDeclaredClasses()) {
-            errors.checkSucceeds(() -> {
-                if (type.isAnnotationPresent(Beans.Refused.class))
-                    assertRefused(type.getAnnotation(Beans.Refused.class).value(), PlainSpring.class, type);
-                if (type.isAnnotationPresent(Beans.Accepted.class))
-                    assertLocks(type);
-                return null;
-            });
-        }
+        assertAll(Stream.of(Beans.class.getDeclaredClasses()).map(type -> () -> {
+            if (type.isAnnotationPresent(Beans.Refused.class))
+                assertRefused(type.getAnnotation(Beans.Refused.class).value(), PlainSpring.class, type);
+            if (type.isAnnotationPresent(Beans.Accepted.class))
+                assertLocks(type);
+        }));
     }
 
     @Test
