@@ -105,7 +105,7 @@ class Comparison(unittest.TestCase):
         self.measure("Fencelock", apscheduler(apscheduler_recipe()), FencelockLocks)
 
     def test_shedlock(self):
-        self.measure("ShedLock on JDBC", spring("boot4", "UnfencedJob", "JdbcLocks"), JdbcLocks)
+        self.measure("ShedLock on JDBC", spring("UnfencedJob", "JdbcLocks"), JdbcLocks)
 
     def test_redis(self):
         redis = self.enterContext(Redis())

@@ -6,13 +6,13 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 VERSION = r"(\d+(?:\.\d+)*)"
 # For each language: its files in tests/frameworks, and the text before a pinned version.
-FILES = {"Java": ["java/boot*/pom.xml", "java/tracing/pom.xml", "java/redis-locks/pom.xml", "java/toolchain.py"],
+FILES = {"Java": ["java/boot*/pom.xml", "java/tracing/pom.xml", "java/redis-locks/pom.xml"],
          "Python": ["python/requirements*.txt", "applications/python/requirements.txt", "moving/requirements.txt",
                     "../../clients/python/pyproject.toml"],
          "Go": ["go/go.mod", "go/building.py", "go/shop/db.go", "migrations/projects.py"],
          "Node.js": ["node/package.json", "node/runtime.py", "applications/node/package.json", "moving/package.json"]}
 PINS = {
-    "Java": {"JDK": "openjdk=", "Spring Boot, with Spring Data JPA": r"starter-parent</artifactId>\s*<version>",
+    "Java": {"JDK": "<java.version>", "Spring Boot, with Spring Data JPA": r"starter-parent</artifactId>\s*<version>",
              "Hibernate": "<hibernate.version>", "jOOQ": "<jooq.version>", "ShedLock": "<shedlock.version>",
              "MyBatis": "<mybatis.version>", "MyBatis-Spring": "<mybatis-spring.version>",
              "OpenTelemetry": "<opentelemetry.version>", "Redisson": "<redisson.version>",

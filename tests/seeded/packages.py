@@ -58,7 +58,7 @@ def with_variables(**variables):
 def spring_classes(copy):
     from frameworks.java import toolchain  # needs database drivers, which `make lint` does not install
 
-    run(*JAVAC, "-proc:none", "-cp", f"{toolchain.CORE}:{toolchain.libraries('boot3')}",
+    run(*JAVAC, "-proc:none", "-cp", f"{toolchain.CORE}:{toolchain.libraries('boot4')}",
         *copy.rglob("*.java"), timeout=SECONDS)
     return with_variables(SEEDED_CLASSES=str(copy), ONLY="Change|SavedEntity")
 

@@ -29,29 +29,29 @@
       <artifactId>fencelock</artifactId>
       <version>${project.version}</version>
     </dependency>
-    <!-- These versions are from the oldest supported series. An application needs only the libraries that it already uses. -->
+    <!-- An application needs only the libraries that it already uses. -->
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-orm</artifactId>
-      <version>6.2.19</version>
+      <version>7.1.1</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>org.springframework</groupId>
-      <artifactId>spring-aop</artifactId>
-      <version>6.2.19</version>
+      <artifactId>spring-context</artifactId>
+      <version>7.1.1</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>org.hibernate.orm</groupId>
       <artifactId>hibernate-core</artifactId>
-      <version>6.6.53.Final</version>
+      <version>7.4.18.Final</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-core</artifactId>
-      <version>6.10.0</version>
+      <version>7.13.0</version>
       <scope>provided</scope>
     </dependency>
   </dependencies>

@@ -1,9 +1,5 @@
-"""Runs the JUnit tests of fencelock-spring, with a node and the guide's PostgreSQL.
-
-Usage: adapters.py BOOT [crossed]
-"""
+"""Runs the JUnit tests of fencelock-spring, with a node and the guide's PostgreSQL."""
 import subprocess
-import sys
 
 from frameworks import payments
 from frameworks.java import toolchain
@@ -11,6 +7,6 @@ from frameworks.shop import Shop
 
 TESTS = toolchain.test_classes("shop", "jobs")
 
-java = toolchain.java(sys.argv[1], is_crossed="crossed" in sys.argv[2:])
+java = toolchain.java()
 with Shop(payments.TABLES + "CREATE TABLE booking (cents bigint); GRANT CREATE ON DATABASE shop TO payouts") as shop:
     subprocess.run([*java, *toolchain.junit(*TESTS)], env=shop.environment, check=True)

@@ -1,5 +1,4 @@
-"""The errors of JDBC drivers during a failover. Usage: failing_over.py BOOT"""
-import sys
+"""The errors of JDBC drivers during a failover."""
 import unittest
 
 from frameworks import failovers
@@ -7,7 +6,7 @@ from frameworks.java import toolchain
 
 
 class Drivers(failovers.Cases, unittest.TestCase):
-    command = [*toolchain.java(sys.argv.pop(1)), "probe.Probe"]
+    command = [*toolchain.java(), "probe.Probe"]
 
 
 if __name__ == "__main__":

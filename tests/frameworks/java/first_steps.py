@@ -1,11 +1,8 @@
-"""Runs the tests of first/: a newcomer's application on H2, the kits in schema.sql, shards, and Reactor.
-
-Usage: first_steps.py BOOT"""
+"""Runs the tests of first/: a newcomer's application on H2, the kits in schema.sql, shards, and Reactor."""
 import os
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 
 from fence.postgres import Postgres
@@ -16,7 +13,7 @@ from rig import BIN, tool
 SECTION = "Load the kit in Spring Boot"
 (FOR_A_FILE,) = re.findall("For H2 in a file, also set `(.+?)`", texts.section(SECTION, "clients/java/README.md"))
 
-*java, class_path = toolchain.java(sys.argv[1], without=["jooq", "flyway"])
+*java, class_path = toolchain.java(without=["jooq", "flyway"])
 with tempfile.TemporaryDirectory() as resources, Postgres("-c fsync=off", tcp=True) as server:
     for name, text in {"schema.sql": recipes.example(SECTION, "sql"),
                        "postgresql.sql": "CREATE TABLE IF NOT EXISTS pet ();\n" + tool("fence", "postgresql").stdout,

@@ -1,4 +1,4 @@
-"""Runs the tests of locked/: @Locked and nested claims, with JPA and MyBatis. Usage: locking.py BOOT STORE"""
+"""Runs the tests of locked/: @Locked and nested claims, with JPA and MyBatis. Usage: locking.py STORE"""
 import contextlib
 import os
 import shlex
@@ -38,9 +38,8 @@ def mariadb():
         yield f"jdbc:mariadb://127.0.0.1:{server.port}/%s?user=root", server.command(), "CALL fencelock_claim"
 
 
-boot, store = sys.argv[1:]
-# So Spring Boot 3 also runs once on a JDK that has virtual threads.
-java = toolchain.java(boot, without=["jooq", "flyway"], is_crossed=(boot, store) == ("boot3", "mariadb"))
+store = sys.argv[1]
+java = toolchain.java(without=["jooq", "flyway"])
 with Bed(nodes=1) as bed, {"postgresql": postgresql, "mariadb": mariadb}[store]() as (url, client, claim):
     rival = f"""echo "BEGIN; {claim}('account/7', $FENCELOCK_TOKEN); {DEBIT}; COMMIT;" | {shlex.join(client)}"""
     subprocess.run([*java, f"-Ddatabase={url}", f"-Drival={rival}", *toolchain.junit(*TESTS)],

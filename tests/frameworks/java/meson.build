@@ -6,27 +6,25 @@ java_frameworks = {
     'java_cached_state': [files('cached_state.py')],
     'java_scheduled': [files('scheduling.py'), 'Scheduled'],
     'java_shedlock': [files('scheduling.py'), 'ShedLock'],
-    'round_trips_java_boot4': [files('transactions.py'), 'boot4', 'trips'],
-    'claim_java_mysql': [files('transactions.py'), 'boot3', 'claim'],
+    'java_adapters': [files('adapters.py')],
+    'java_entities': [files('entities.py'), 'boot4'],
+    'java_entities_enhanced': [files('entities.py'), 'boot4', 'enhanced'],
+    'java_first_steps': [files('first_steps.py')],
+    'java_h2': [files('on_h2.py')],
+    'java_failover': [files('failing_over.py')],
+    'java_payments': [files('paying.py')],
+    'java_locked_postgresql': [files('locking.py'), 'postgresql'],
+    'java_locked_mariadb': [files('locking.py'), 'mariadb'],
+    'java_startup': [files('starting.py'), 'boot4'],
+    'java_tomcat': [files('redeploying.py')],
+    'fenced_java_drivers': [files('transactions.py'), 'fenced'],
+    'claim_java': [files('transactions.py'), 'claim'],
+    'claim_java_mysql': [files('transactions.py'), 'claim'],
+    'round_trips_java_drivers': [files('transactions.py'), 'trips'],
+    # For the long-term release, only the code that depends on the internals of Hibernate 6 and on Spring Retry.
+    'java_entities_boot3': [files('entities.py'), 'boot3'],
+    'java_startup_boot3': [files('starting.py'), 'boot3'],
 }
-foreach boot : ['boot3', 'boot4']
-    java_frameworks += {
-        'java_adapters_' + boot: [files('adapters.py'), boot],
-        'java_adapters_' + boot + '_crossed': [files('adapters.py'), boot, 'crossed'],
-        'java_entities_' + boot: [files('entities.py'), boot],
-        'java_entities_' + boot + '_enhanced': [files('entities.py'), boot, 'enhanced'],
-        'java_first_steps_' + boot: [files('first_steps.py'), boot],
-        'java_h2_' + boot: [files('on_h2.py'), boot],
-        'java_failover_' + boot: [files('failing_over.py'), boot],
-        'java_payments_' + boot: [files('paying.py'), boot],
-        'fenced_java_' + boot: [files('transactions.py'), boot, 'fenced'],
-        'claim_java_' + boot: [files('transactions.py'), boot, 'claim'],
-    }
-    foreach store : ['postgresql', 'mariadb']
-        java_frameworks += {'_'.join('java_locked', boot, store): [files('locking.py'), boot, store]}
-    endforeach
-    java_frameworks += {'java_startup_' + boot: [files('starting.py'), boot]}
-endforeach
 foreach name, arguments : java_frameworks
     test(name, python,
         args: arguments,

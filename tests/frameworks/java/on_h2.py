@@ -1,4 +1,4 @@
-"""Plays the cases that all stores share (tests/fence/transactions) on H2. Usage: on_h2.py BOOT"""
+"""Plays the cases that all stores share (tests/fence/transactions) on H2."""
 import contextlib
 import importlib
 import json
@@ -67,7 +67,7 @@ def plan(language):
     yield "spring", "h2", [ClaimCases], []
 
 
-java = toolchain.java(sys.argv[1])
+java = toolchain.java()
 with (Bed(nodes=1) as cluster, Redis() as redis,
       Process(*java, "h2.H2Server", free_port(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as h2):
     cluster.tool("run", "first", "--", "true")  # uses up token 1: assert_highest() needs a lower one

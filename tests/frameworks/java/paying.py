@@ -1,11 +1,8 @@
-"""The payments of the page, through each library. Usage: paying.py BOOT"""
-import sys
+"""The payments of the page, through each library."""
 import unittest
 
 from frameworks import payments
 from frameworks.java import toolchain
-
-BOOT = sys.argv.pop(1)
 
 
 class Library(payments.Cases):
@@ -21,7 +18,7 @@ class Library(payments.Cases):
 
 
 def setUpModule():
-    Library.command = [*toolchain.java(BOOT), "shop.Worker"]
+    Library.command = [*toolchain.java(), "shop.Worker"]
     super(Library, Library).setUpClass()
 
 
@@ -35,9 +32,8 @@ class SpringDataJpa(Library, unittest.TestCase):
         self.assertEqual(self.totals(), (1, 1))
 
 
-if BOOT == "boot4":
-    class RetryTemplate(Library, unittest.TestCase):
-        pass
+class RetryTemplate(Library, unittest.TestCase):
+    pass
 
 
 class JdbcTemplate(Library, unittest.TestCase):

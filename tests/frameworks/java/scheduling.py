@@ -5,16 +5,16 @@ from frameworks import fates, replicas
 from frameworks.java import toolchain
 
 
-def spring(boot, job, *provider):
-    return [*toolchain.java(boot), "-Dtimeout=5", "jobs.Replica", f"Replica${job}", *provider]  # the client's default
+def spring(job, *provider):
+    return [*toolchain.java(), "-Dtimeout=5", "jobs.Replica", f"Replica${job}", *provider]  # the client's default
 
 
 class Scheduled(replicas.Cases, unittest.TestCase):
     def command(self):
-        return spring("boot3", "PlainJob")
+        return spring("PlainJob")
 
     def control_command(self):
-        return spring("boot3", "PlainControl")
+        return spring("PlainControl")
 
 
 class ShedLock(replicas.Cases, unittest.TestCase):
@@ -22,10 +22,10 @@ class ShedLock(replicas.Cases, unittest.TestCase):
     control_locks = replicas.LongLeases
 
     def command(self):
-        return spring("boot4", "ShedLockJob", "Locks")
+        return spring("ShedLockJob", "Locks")
 
     def control_command(self):
-        return spring("boot4", "ShedLockControl", "Locks")
+        return spring("ShedLockControl", "Locks")
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ import pathlib
 import re
 import shutil
 
-from frameworks.installing import NEWEST, conda, installed
+from frameworks.installing import NEWEST, installed
 from frameworks.java import recipes
 from frameworks.java.maven import DEPENDENCY_PLUGIN, FRUGAL, MAVEN, build
 from rig import BUILD, ROOT
@@ -13,8 +13,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 PACKAGE = pathlib.Path(ROOT, "clients/java")
 JAR = pathlib.Path(BUILD, "clients/java/package/fencelock.jar").resolve()
 CORE = str(JAR)
-JDKS = {"boot3": "openjdk=17", "boot4": "openjdk=25"}
-VERSIONS_PLUGIN = "org.codehaus.mojo:versions-maven-plugin:2.23.0"
+VERSIONS_PLUGIN = "org.codehaus.mojo:versions-maven-plugin:2.26.1"
 
 
 def libraries(name):
@@ -59,27 +58,28 @@ def junit(*classes):
             "--fail-if-no-tests", *(f"--select-class={name}" for name in classes)]
 
 
-def java(boot, without=(), is_crossed=False):
-    """The command that runs a class of these tests. `without`: parts of the names of jars to leave out.
-    `is_crossed`: on the JDK of the other Spring Boot."""
-    jdk = conda(JDKS[boot])
+def sources_for(boot):
+    if boot == "boot3":
+        return [source for folder in ("boot3", "jpa", "startup") for source in sorted(HERE.glob(f"{folder}/*.java"))]
+    return [*(source for source in sorted(HERE.rglob("*.java")) if source.parent.name != "boot3"),
+            pathlib.Path(ROOT, "tests/fence/transactions/java/Player.java")]
+
+
+def java(boot="boot4", without=()):
+    """The command that runs a class of these tests. `without`: parts of the names of jars to leave out."""
     (spring,) = release_files().glob("fencelock-spring-*[0-9].jar")
     jars = f"{CORE}:{spring}:{libraries(boot)}"
-    own = [source for source in sorted(HERE.rglob("*.java")) if source.parent.name not in JDKS.keys() - {boot}]
-    sources = [*own, pathlib.Path(ROOT, "tests/fence/transactions/java/Player.java")]
+    sources = sources_for(boot)
 
     def install(directory):
         for source in sources:
             (directory / source.name).write_text(recipes.inserted(source.read_text()))
-        build(jdk / "javac", *(f"-J{flag}" for flag in FRUGAL), "-proc:none", "-encoding", "UTF-8", "-cp", jars,
-              "-parameters", "--release", "17", "-d", directory, *directory.glob("*.java"))
+        build("javac", *(f"-J{flag}" for flag in FRUGAL), "-proc:none", "-cp", jars,
+              "-parameters", "-d", directory, *directory.glob("*.java"))
 
     inputs = [*sources, *recipes.FILES, spring, HERE / boot / "pom.xml", __file__]
     classes = installed(f"java-{boot}-classes", inputs, install)
-    if is_crossed:
-        jdk = conda(*(release for other, release in JDKS.items() if other != boot))
-        without = *without, "jooq"  # Spring Boot 4's needs JDK 21
     kept = [jar for jar in jars.split(":") if not any(part in os.path.basename(jar) for part in without)]
     if seeded := os.environ.get("SEEDED_CLASSES"):
         kept.insert(0, seeded)
-    return [jdk / "java", *FRUGAL, "--enable-native-access=ALL-UNNAMED", "-cp", f"{classes}:{HERE}:{':'.join(kept)}"]
+    return ["java", *FRUGAL, "--enable-native-access=ALL-UNNAMED", "-cp", f"{classes}:{HERE}:{':'.join(kept)}"]

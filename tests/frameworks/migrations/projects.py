@@ -7,7 +7,7 @@ import textwrap
 from fence.stores import texts
 from fence.stores.postgresql_shop import TABLES
 from frameworks.go import building
-from frameworks.installing import NEWEST, conda, installed
+from frameworks.installing import NEWEST, installed
 from frameworks.java import toolchain
 from frameworks.java.maven import FRUGAL, build
 from frameworks.node import runtime
@@ -125,11 +125,11 @@ class Flyway(SqlFiles):
 
     def __init__(self, directory):
         super().__init__(directory)
-        jdk, jars = conda(toolchain.JDKS["boot4"]), toolchain.libraries("boot4")
+        jars = toolchain.libraries("boot4")
         source = pathlib.Path(__file__).with_name("Migrate.java")
         classes = installed("flyway-classes", [source],
-                            lambda target: build(jdk / "javac", "-proc:none", "-cp", jars, "-d", target, source))
-        self.command = jdk / "java", *FRUGAL, "-cp", f"{classes}:{toolchain.HERE}:{jars}", "Migrate"
+                            lambda target: build("javac", "-proc:none", "-cp", jars, "-d", target, source))
+        self.command = "java", *FRUGAL, "-cp", f"{classes}:{toolchain.HERE}:{jars}", "Migrate"
 
 
 class Psql(SqlFiles):

@@ -1,4 +1,4 @@
-"""Spring's read-only transactions on a replica, with Spring Data JPA. Each release plays one of the usual routings."""
+"""Spring's read-only transactions on a replica, with Spring Data JPA. Each class plays a usual routing."""
 import unittest
 
 from frameworks.java import toolchain
@@ -8,7 +8,7 @@ from frameworks.read_replica import cases
 class Spring(cases.Cases):
     @classmethod
     def command(cls):
-        return [*toolchain.java(cls.__name__.lower()), "shop.Routed", cls.routing]
+        return [*toolchain.java(), "shop.Routed", cls.routing]
 
     def test_with_open_in_view_the_claim_fails_on_the_replica(self):
         self.assertRegex(self.ask("view", "INV-1", "page"), "read-only transaction.*fencelock")
@@ -17,11 +17,11 @@ class Spring(cases.Cases):
         self.assertRegex(self.ask("view", "INV-1", "plain"), "FOR UPDATE in a read-only transaction")
 
 
-class Boot3(Spring, unittest.TestCase):
+class RoutingDataSource(Spring, unittest.TestCase):
     routing = "AbstractRoutingDataSource"
 
 
-class Boot4(Spring, unittest.TestCase):
+class ReadOnlyDataSource(Spring, unittest.TestCase):
     routing = "setReadOnlyDataSource"
 
 

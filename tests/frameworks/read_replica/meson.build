@@ -7,9 +7,8 @@ test('read_replica_python', python,
 
 # The arguments, and the package.
 foreach name, program : {
-    'boot3': [[files('in_java.py'), 'Boot3'], java_package],
-    'boot4': [[files('in_java.py'), 'Boot4'], java_package],
     'go': [files('in_go.py'), []],
+    'java': [files('in_java.py'), java_package],
     'node': [files('in_node.py'), node_installed],
 }
     test('read_replica_' + name, python,

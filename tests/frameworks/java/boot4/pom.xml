@@ -1,4 +1,4 @@
-<!-- Only a class path, for JDK 25. -->
+<!-- Only a class path. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <parent>
@@ -10,6 +10,7 @@
   <groupId>dev.fencelock.tests</groupId>
   <artifactId>boot4</artifactId>
   <properties>
+    <java.version>25</java.version>
     <junit-jupiter.version>6.1.3</junit-jupiter.version>
     <shedlock.version>7.12.0</shedlock.version>
     <mybatis.version>3.6.0</mybatis.version>

@@ -30,8 +30,8 @@ public class Worker {
     }
 
     static Payment payment(String library, String invoiceId, String mode) throws ReflectiveOperationException {
-        if (library.equals("RetryTemplate") && mode.equals("page")) // compiled only for Spring Boot 4
-            return (Payment) Class.forName("shop.RetriedPayment").getDeclaredConstructor(String.class).newInstance(invoiceId);
+        if (library.equals("RetryTemplate") && mode.equals("page"))
+            return new RetriedPayment(invoiceId);
         return new Payment(library, invoiceId, mode);
     }
 
