@@ -16,7 +16,10 @@ BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
 # The names of their cases that expect a behaviour which has changed since. Give the reason for each, and write its
 # upgrade step into CHANGELOG.md. Empty this set when you add a release.
-CHANGED = set()
+CHANGED = {
+    "anUnusableTemporaryDirectoryNamesTheOptionThatHelps",  # -Djna.tmpdir is now -Dfencelock.tmpdir
+    "aPlainThreadWaitsInTheLibraryButAForkJoinWorkerDoesNot",  # waits for the callback thread's stack to be empty
+}
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]
 
