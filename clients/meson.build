@@ -3,6 +3,8 @@
 static_openssl = run_command('pkg-config', '--static', '--libs-only-l', 'libssl', check: true).stdout().split()
 static_uv = cc.find_library('uv_a', required: false).found() ? '-luv_a' : '-luv' # Debian 13 has libuv.a
 bundled_libraries = ['-Wl,-Bstatic', static_uv, '-lnghttp2', '-lhiredis', '-lprotobuf-c', static_openssl, '-Wl,-Bdynamic']
+shared_libraries = run_command('pkg-config', '--libs', 'libuv', 'libnghttp2', 'hiredis', 'libprotobuf-c', 'openssl',
+    check: true).stdout().split()
 bundle_command = [cc.cmd_array(), '-shared', '-fPIC', '-O2', '-s', '-o', '@OUTPUT@', '@INPUT0@',
     '-Wl,--whole-archive', '@INPUT1@', '-Wl,--no-whole-archive',
     bundled_libraries,
@@ -15,9 +17,7 @@ endif
 bundle_inputs = [files('native/libc_variables.c'), fencelock_static_lib]
 if is_macos # binds each symbol to its library, so the installed libraries cannot mix with others
     bundled_libraries = []
-    bundle_command = [cc.cmd_array(), '-dynamiclib', '-o', '@OUTPUT@', '-Wl,-all_load', '@INPUT1@',
-        run_command('pkg-config', '--libs', 'libuv', 'libnghttp2', 'hiredis', 'libprotobuf-c', 'openssl',
-            check: true).stdout().split()]
+    bundle_command = [cc.cmd_array(), '-dynamiclib', '-o', '@OUTPUT@', '-Wl,-all_load', '@INPUT1@', shared_libraries]
 elif not get_option('static_bundle') # for pip and npm, on a machine without static libraries
     bundled_libraries = []
     bundle_inputs = fencelock_lib

@@ -22,7 +22,6 @@ const ISOLATION = /^(read uncommitted|read committed|repeatable read|serializabl
  * @type {AsyncLocalStorage<{ database: unknown, isOpen: boolean, pool?: object, hasUsedPool?: boolean }[]>}
  */
 const enclosing = new AsyncLocalStorage();
-let openTransactions = 0;
 /** The connections that are in a fenced transaction. @type {WeakSet<object>} */
 const busy = new WeakSet();
 /** The pools whose use is recorded. @type {WeakSet<object>} */
@@ -58,7 +57,6 @@ async function transactOnServer(database, rest) {
   if (outer.some((each) => each.database === database)) throw inTransaction();
   const own = { database, isOpen: true };
   plan.fence.open();
-  openTransactions++;
   try {
     const link = await linkTo(database);
     const result = await enclosing.run([...outer, own], transactOnLink, link, plan);
@@ -68,8 +66,6 @@ async function transactOnServer(database, rest) {
     throw plan.fence.failed(error);
   } finally {
     own.isOpen = false;
-    // Before Node.js 24, an enabled storage slows down every promise of the process.
-    if (--openTransactions === 0) enclosing.disable();
   }
 }
 

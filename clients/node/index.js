@@ -9,16 +9,14 @@ const {
 const { kit } = require("./fence");
 const { FenceError, fenced } = require("./fenced");
 const { lead } = require("./lead");
-const { Lock, asyncDispose, runUnderLock } = require("./lock");
+const { Lock, runUnderLock } = require("./lock");
 const { lib } = require("./native");
-const { functions } = require("./relay");
 const { isRetryable } = require("./retry");
 const { Session } = require("./session");
-const { descriptionAt, eventAt, historyAt, leaderAt, listingAt } = require("./values");
+const { descriptionFrom, eventFrom, historyFrom, leaderFrom, listingFrom } = require("./values");
 const { follow } = require("./watch");
 
 const { text, file, flag, count, milliseconds } = check;
-const LEASE_ID_SIZE = 40;
 const STALE = -19;
 const OPTIONS = {
   endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: check.lockDelay, timeout: milliseconds,
@@ -33,12 +31,9 @@ class Client {
     if (options === undefined && Object.prototype.toString.call(endpoints) === "[object Object]")
       [endpoints, options] = [undefined, endpoints];
     const given = check.options(options, "a client", OPTIONS);
-    const { name, ttl = 0, lockDelay = 0, timeout = 0, ca, cert, key, serverName, credential, credentialFile } = given;
-    this.#session = new Session(endpoints == null ? given.endpoints : check.endpoints(endpoints, "endpoints"), {
-      name, ttl_ms: ttl, lock_delay_ms: lockDelay, timeout_ms: timeout, credential, credential_file: credentialFile,
-      tls: ca || cert || key || serverName ? { ca, cert, key, server_name: serverName } : null,
-      background_release: given.backgroundRelease ?? false,
-    }, given.onState);
+    const { ttl = 0, ca, cert, key, serverName } = given;
+    this.#session = new Session(endpoints == null ? given.endpoints : check.endpoints(endpoints, "endpoints"),
+      { ...given, ttl, hasTls: Boolean(ca || cert || key || serverName) }, given.onState);
   }
 
   get state() {
@@ -49,7 +44,7 @@ class Client {
     await this.#session.close();
   }
 
-  [asyncDispose]() {
+  [Symbol.asyncDispose]() {
     return this.close();
   }
 
@@ -65,13 +60,13 @@ class Client {
   }
 
   async releaseLease(name, leaseId) {
-    await this.#session.request(lib.fl_release_lease_async, [text(name, "name"), check.leaseId(leaseId, "leaseId")]);
+    await this.#session.request(lib.releaseLease, [text(name, "name"), check.leaseId(leaseId, "leaseId")]);
   }
 
   async forceRelease(name, token, reason) {
-    const args = [text(name, "name"), count(token, "token", 1, Number.MAX_SAFE_INTEGER), null, text(reason, "reason")];
+    const args = [text(name, "name"), count(token, "token", 1, Number.MAX_SAFE_INTEGER), text(reason, "reason")];
     try {
-      await this.#session.request(lib.fl_force_release_async, args);
+      await this.#session.request(lib.forceRelease, args);
       return true;
     } catch (error) {
       if (error.code === STALE) return false;
@@ -91,16 +86,15 @@ class Client {
   async describe(name, options) {
     const { waiters = 100, fast, signal } =
       check.options(options, "describe()", { waiters: count, fast: flag, signal: check.signal });
-    return await this.#session.query(
-      lib.fl_describe_async, [text(name, "name"), fast ? 1 : 0, waiters], signal, functions.description_free, descriptionAt);
+    return descriptionFrom(await this.#session.request(lib.describe, [text(name, "name"), fast, waiters], signal));
   }
 
   async *names(prefix = "", options = {}) {
     const { fast, signal } = check.options(options, "names()", { fast: flag, signal: check.signal });
     let page = "";
     do {
-      const { names, nextPage } = await this.#session.query(
-        lib.fl_list_names_async, [text(prefix, "prefix"), fast ? 1 : 0, page, 1000], signal, functions.listing_free, listingAt);
+      const { names, nextPage } = listingFrom(
+        await this.#session.request(lib.listNames, [text(prefix, "prefix"), fast, page, 1000], signal));
       yield* names;
       page = nextPage;
     } while (page);
@@ -110,32 +104,30 @@ class Client {
     const { ago = 0, max = 0, signal } = check.options(options, "history()", {
       ago: (value) => milliseconds(value, "ago", Number.MAX_SAFE_INTEGER), max: count, signal: check.signal,
     });
-    return await this.#session.query(
-      lib.fl_history_async, [text(name, "name"), ago, max], signal, functions.history_free, historyAt);
+    return historyFrom(await this.#session.request(lib.history, [text(name, "name"), ago, max], signal));
   }
 
   watch(name, options) {
     const { prefix = false, signal } = check.options(options, "watch()", { prefix: flag, signal: check.signal });
-    return follow(this.#session, lib.fl_watch_async, [text(name, "name"), prefix], eventAt, signal);
+    return follow(this.#session, lib.watch, [text(name, "name"), prefix], eventFrom, signal);
   }
 
   observe(name, options) {
     const { signal } = check.options(options, "observe()", { signal: check.signal });
-    return follow(this.#session, lib.fl_observe_leader_async, [text(name, "name")], leaderAt, signal);
+    return follow(this.#session, lib.observe, [text(name, "name")], leaderFrom, signal);
   }
 }
 
 function idempotencyKey(name, workItem) {
-  const out = Buffer.alloc(3 * Buffer.byteLength(text(name, "name") + text(workItem, "workItem")) + 2);
-  if (lib.fl_idempotency_key(name, workItem, out, out.length) < 0)
-    throw new TypeError("the name and the work item must not be empty");
-  return out.toString("latin1", 0, out.indexOf(0));
+  const key = lib.idempotencyKey(text(name, "name"), text(workItem, "workItem"));
+  if (key === undefined) throw new TypeError("the name and the work item must not be empty");
+  return key;
 }
 
 function newLeaseId() {
-  const out = Buffer.alloc(LEASE_ID_SIZE);
-  if (lib.fl_lease_new_id(out) < 0) throw new FencelockError("cannot make a lease ID: the system has no random numbers");
-  return out.toString("latin1", 0, out.indexOf(0));
+  const id = lib.newLeaseId();
+  if (id === undefined) throw new FencelockError("cannot make a lease ID: the system has no random numbers");
+  return id;
 }
 
 module.exports = {

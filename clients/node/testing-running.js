@@ -3,7 +3,7 @@
 const { request } = require("node:http");
 const { text } = require("node:stream/consumers");
 const { Client, LockLost } = require("./index");
-const { asyncDispose, grantListeners } = require("./lock");
+const { grantListeners } = require("./lock");
 const { warn } = require("./notices");
 
 /**
@@ -104,7 +104,7 @@ class RunningNode {
     if ((await this.#tokens(name)).includes(token)) throw new Error(`cannot simulate the loss of ${name}: ${answer}`);
   }
 
-  [asyncDispose]() {
+  [Symbol.asyncDispose]() {
     return this.close();
   }
 }

@@ -1,4 +1,4 @@
-import type { Scoped } from "./index";
+/// <reference lib="esnext.disposable" />
 
 /**
  * A temporary Fencelock node for your application's tests. It looks for the program `fencelock` in the directory
@@ -27,5 +27,6 @@ export class TestNode {
 
   /** Stops the node and deletes its data. This also happens automatically when the process exits. */
   close(): Promise<void>;
+  /** Closes the node at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void>;
 }
-export interface TestNode extends Scoped {}

@@ -4,7 +4,6 @@ const { spawn } = require("node:child_process");
 const path = require("node:path");
 const readline = require("node:readline");
 const { text } = require("./arguments");
-const { asyncDispose } = require("./lock");
 const { RunningNode } = require("./testing-running");
 
 /**
@@ -75,7 +74,7 @@ class TestNode {
     await this.#ended;
   }
 
-  [asyncDispose]() {
+  [Symbol.asyncDispose]() {
     return this.close();
   }
 

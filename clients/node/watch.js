@@ -1,6 +1,5 @@
 "use strict";
 /** @import { Session } from "./session" */
-const { callbacks } = require("./relay");
 
 /** When this many events are unread, a watch stops reading from the server until the reader catches up. */
 const BACKLOG_MAX = 1000;
@@ -8,8 +7,9 @@ const BACKLOG_MAX = 1000;
 /**
  * Yields the events of a native watch or observer, until the caller's loop ends, the signal is aborted, or the request
  * fails.
- * @param {Session} session @param {Function} start @param {unknown[]} args
- * @param {(pointer: bigint) => object} read @param {AbortSignal} [signal]
+ * @template {unknown[]} Arguments
+ * @param {Session} session @param {import("./addon/functions").Request<Arguments>} start @param {Arguments} args
+ * @param {(item: any) => object} read @param {AbortSignal} [signal]
  */
 async function* follow(session, start, args, read, signal) {
   /** @type {object[]} */
@@ -17,16 +17,16 @@ async function* follow(session, start, args, read, signal) {
   /** @type {(value?: unknown) => void} */
   let wake = () => {};
   let hasEnded = false;
-  /** @param {number} _ @param {bigint} pointer */
-  const add = (_, pointer) => {
-    if (backlog.push(read(pointer)) === BACKLOG_MAX) request.pause(true);
+  /** @param {number} _ @param {unknown} item */
+  const add = (_, item) => {
+    if (backlog.push(read(item)) === BACKLOG_MAX) request.pause(true);
     wake();
   };
   const end = () => {
     hasEnded = true;
     wake();
   };
-  const request = session.start(start, [...args, callbacks.event], signal, { event: add });
+  const request = session.start(start, args, signal, { item: add });
   request.answer.then(end, end);
   try {
     while (backlog.length > 0 || !hasEnded) {

@@ -10,7 +10,7 @@ from binaries import PROGRAMS, Build
 from licences import third_party
 from sbom import describe, sha256
 from server_packages import pack_npm, pack_wheel, wheel_files
-from targets import TARGETS, TOP, Target
+from targets import NODE_ADDON, TARGETS, TOP, Target
 
 PKG_CONFIG = """prefix=${pcfiledir}/../..
 Name: fencelock
@@ -43,8 +43,7 @@ class Downloads:
                 self.gather_image(target)
         self.pack_servers([target for target in targets if target.has_programs])
         self.pack_client("node", gather(self.work / "node", {
-            f"{target.node}/{file}": self.build.file(target, file)
-            for target in targets for file in (target.library, target.relay)}))
+            f"{target.node}/{NODE_ADDON}": self.build.file(target, NODE_ADDON) for target in targets}))
         maven_files = self.build_jars(targets)
         shutil.copy(maven_files.pop(f"fencelock-{self.build.version}.jar"), self.out)
         for download in [file for file in self.out.iterdir() if file.is_file()]:

@@ -42,5 +42,15 @@ def write_headers(folder: Path) -> Path:
 
 def write_exports(version_script: Path, file: Path) -> Path:
     """Without this list, the linker would also export OpenSSL's assembly functions."""
-    names = re.findall(r"^\s+(fl_\w+);", version_script.read_text(), re.MULTILINE)
+    names = re.findall(r"^\s+(\w+);", version_script.read_text(), re.MULTILINE)
     return write_if_changed(file, "\n".join(["EXPORTS", *names, ""]))
+
+
+def write_node_imports(file: Path) -> Path:
+    """Takes Node-API from the program that loads the addon. An import library would require its name to be node.exe."""
+    code = "".join(source.read_text() for source in (TOP / "clients/node/addon").glob("*.c"))
+    names = sorted(set(re.findall(r"\b(napi_\w+)\(", code)))
+    return write_if_changed(file, "\n".join([
+        "#include <windows.h>", *(f"FARPROC __imp_{name};" for name in names),
+        "__attribute__((constructor)) static void import_node_api(void) {",
+        *(f'    __imp_{name} = GetProcAddress(GetModuleHandleW(NULL), "{name}");' for name in names), "}", ""]))

@@ -8,7 +8,8 @@ foreach name : ['layers', 'client_order', 'purity', 'format', 'hosts', 'document
             'PYTHONDONTWRITEBYTECODE': '1',
         },
         depends: [identity_lib, placement_lib, core_lib, protocol_lib, node_lib, base_lib, net_lib, store_lib, raft_lib, rpc_lib, fast_lib,
-            access_lib, rpc_client_lib, gateway_pure_lib, client_pure_lib, client_threads_lib, proto_lib],
+            access_lib, rpc_client_lib, gateway_pure_lib, client_pure_lib, client_threads_lib, proto_lib] +
+            (name == 'new_files' ? [node_api_headers] : []),
         suite: 'lint', timeout: 300)
 endforeach
 test('assertions', python,

@@ -34,10 +34,11 @@ public class First {
 # Prints the library that the package would load on another machine.
 NODE_ELSEWHERE = """
 const [platform, arch, libc] = process.argv.slice(1);
-const host = { func() { if (libc !== "glibc") throw new Error("no such function"); } };
-require.cache[require.resolve("koffi")] = { loaded: true, exports: { load: (file) => file ?? host } };
+const { readFileSync } = fs, maps = libc === "musl" ? "/lib/ld-musl-x86_64.so.1" : "/lib/libc.so.6";
+fs.readFileSync = (file, ...more) => (file === "/proc/self/maps" ? maps : readFileSync(file, ...more));
+process.dlopen = (loaded, file) => { loaded.exports = file; };
 Object.defineProperties(process, { platform: { value: platform }, arch: { value: arch } });
-console.log(require("fencelock/load.js").library);
+console.log(require("fencelock/load.js").addon);
 """
 VALIDATE = """
 import json, pathlib, sys
@@ -202,7 +203,13 @@ class Clients(Download):
         self.assert_locks("node", "--input-type=module", "-e", NODE)
         for system, cpu in *LINUX, ("macos", "aarch64"):
             machine = "darwin" if system == "macos" else "linux", "x64" if cpu == "x86_64" else "arm64", system
-            self.assert_is_library(output("node", "-e", NODE_ELSEWHERE, *machine, cwd=self.app), system, cpu)
+            addon = Path(output("node", "-e", NODE_ELSEWHERE, *machine, cwd=self.app))
+            self.assertEqual(addon.parent.name, f"{machine[0]}-{machine[1]}" + "-musl" * (system == "musl"))
+            # The same format and processor, and the same C library.
+            library = self.library(system, cpu).read_bytes()
+            header = slice(0, 8) if system == "macos" else slice(16, 20)
+            self.assertEqual(addon.read_bytes()[header], library[header])
+            self.assertEqual(b"libc.so.6" in addon.read_bytes(), system == "glibc")
         self.assertIn("no native library for darwin-x64, only for darwin-arm64, linux-arm64",
                       run("node", "-e", NODE_ELSEWHERE, "darwin", "x64", cwd=self.app).stderr)
 

@@ -67,12 +67,11 @@ class FromGit(Case):
     def test_npm_without_static_libraries(self):
         self.hide_static_libraries()
         self.test_npm()
-        self.assertIn("libuv", output("ldd", self.app / "node_modules/fencelock/build-npm/libfencelock-unbundled.so"))
+        self.assertIn("libuv", output("ldd", self.app / "node_modules/fencelock/build-npm/fencelock-unbundled.node"))
 
     def test_npm_12(self):
         tools = self.directory()
-        node = output(TOP / "scripts/conda-env", "nodejs=24")
-        self.env["PATH"] = f"{tools}/node_modules/.bin:{node}:{self.env['PATH']}"
+        self.env["PATH"] = f"{tools}/node_modules/.bin:{self.env['PATH']}"
         output("npm", "install", "--prefix", tools, "--no-audit", "--no-fund", "npm@12", env=self.env)
         self.assertRegex(output("npm", "--version", env=self.env), r"^12\.")
         self.test_npm()

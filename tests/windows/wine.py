@@ -76,8 +76,7 @@ class Wine:
         self.call(sys.executable, "-m", "pip", "install", "--no-index", "--find-links", dist, "--platform=win_amd64",
                   "--only-binary=:all:", "--no-compile", "--upgrade", "--target=.", "fencelock")
         (self.app / "package.json").write_text("{}")
-        npm = conda("nodejs=24") / "bin"  # Debian's npm lacks --os
-        self.call(npm / "node", npm / "npm", "install", "--os=win32", "--cpu=x64", "--ignore-scripts", "--no-audit",
+        self.call("npm", "install", "--os=win32", "--cpu=x64", "--ignore-scripts", "--no-audit",
                   "--no-fund", "--prefer-offline", *dist.glob("fencelock-[0-9]*.tgz"))
         shutil.copy(*dist.glob("fencelock-[0-9]*[0-9].jar"), self.app / "fencelock.jar")
         # Java 24 has the same java.lang.foreign, but refuses the jar's classes. The jar still supplies the library.

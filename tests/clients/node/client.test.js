@@ -143,8 +143,8 @@ test("the locks of a worker thread end with it", async () => {
 
 test("the types fit", async () => {
   fs.copyFileSync(path.join(__dirname, "types.ts"), path.join(installed, "types.ts"));
-  await run(process.execPath, ["node_modules/typescript/bin/tsc", "--strict", "--noEmit", "--skipDefaultLibCheck",
-    "--module", "nodenext", "--lib", "es2022,dom,esnext.disposable", "types.ts"], { cwd: installed }).catch((error) => assert.fail(error.stdout));
+  await run(process.execPath, ["node_modules/typescript7/bin/tsc", "--strict", "--noEmit", "--skipDefaultLibCheck",
+    "--module", "nodenext", "--lib", "es2022,dom", "types.ts"], { cwd: installed }).catch((error) => assert.fail(error.stdout));
 });
 
 test("a leader's work does not start after other work has closed its client", async () => {

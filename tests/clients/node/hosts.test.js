@@ -73,15 +73,54 @@ for (const [activity, script] of Object.entries(ACTIVITIES)) {
   });
 }
 
-test("a thread that has ended leaves no callback, thread, descriptor or native memory of the package", () => {
-  const output = execFileSync(process.execPath, ["--expose-gc", path.join(__dirname, "ended_workers.js")], { timeout: 200000 });
+test("a thread that has ended leaves no thread, descriptor or native memory of the package", () => {
+  const program = [path.join(__dirname, "ended_workers.js"), path.join(installed, "heap.node")];
+  const output = execFileSync(process.execPath, ["--expose-gc", ...program], { timeout: 200000 });
   const [first, ...later] = output.toString().trim().split("\n").map((line) => JSON.parse(line));
   assert.equal(later.length, 5);
   later.reduce((before, after) => {
     assert.deepEqual({ ...after, bytes: first.bytes }, first);
-    assert.ok(after.bytes - before.bytes < 250000, output.toString()); // koffi keeps about 60 kB of each thread
+    assert.ok(after.bytes - before.bytes < 250000, output.toString());
     return after;
   }, first);
+});
+
+test("answers that keep arriving do not starve the event loop", async () => {
+  const pause = new Int32Array(new SharedArrayBuffer(4));
+  let answersInTurn = 0, mostInTurn = 0, next;
+  (function beginTurn() {
+    answersInTurn = 0;
+    next = setImmediate(beginTurn);
+  })();
+  try {
+    for (let i = 0; i < 50; i++) {
+      const answer = client.describe("turns");
+      Atomics.wait(pause, 0, 0, 30); // The answer arrives while the previous one is still being handled.
+      await answer;
+      mostInTurn = Math.max(mostInTurn, ++answersInTurn);
+    }
+  } finally {
+    clearImmediate(next);
+  }
+  assert.ok(mostInTurn <= 4, `${mostInTurn} answers in one turn of the event loop`);
+});
+
+test("the addon treats a freed, foreign or invented handle as no object", async () => {
+  const { lib } = require(path.join(path.dirname(require.resolve("fencelock")), "native.js"));
+  const tokenOf = lib.lockToken, handles = [];
+  const handleOf = (lock) => {
+    lib.lockToken = (handle) => handles.push(handle);
+    void lock.token;
+    lib.lockToken = tokenOf;
+    return handles.at(-1);
+  };
+  const freed = await client.withLock("handle", handleOf);
+  await client.withLock("handle", (lock) => {
+    const held = handleOf(lock);
+    assert.deepEqual([held, freed, -1, 2 ** 53, null].map((handle) => tokenOf(handle)), [lock.token, 0, 0, 0, 0]);
+    assert.equal(lib.electionToken(held), 0);
+    assert.throws(() => tokenOf({}), TypeError);
+  });
 });
 
 test("a released lock leaves no garbage for a full collection", () => {

@@ -8,34 +8,10 @@ const { after, before, test } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
 
 const internal = createRequire(require.resolve("fencelock"));
-const relay = internal("./relay");
-const results = new Set(), sessions = new Set();
+const { lib, listeners } = internal("./native");
+const sessions = new Set();
 
-// Before the package's other modules copy these functions.
-const { expectResult, freeResult, run } = relay;
-let nativeObjects = 0;
-relay.expectResult = (...args) => {
-  const owner = expectResult(...args);
-  results.add(owner);
-  return owner;
-};
-relay.freeResult = (owner) => {
-  results.delete(owner);
-  freeResult(owner);
-};
-relay.run = (nativeFunction, object) => {
-  if ([relay.functions.client_free, relay.functions.election_free].includes(nativeFunction)) nativeObjects--;
-  run(nativeFunction, object);
-};
-const { lib } = internal("./native");
-for (const name of ["fl_client_new", "fl_election_new"]) {
-  const create = lib[name];
-  lib[name] = (...args) => {
-    const code = create(...args);
-    if (code === 0) nativeObjects++;
-    return code;
-  };
-}
+// Before the package's other modules copy this class.
 internal("./session").Session = class extends internal("./session").Session {
   constructor(...args) {
     super(...args);
@@ -64,9 +40,8 @@ after(async () => {
 function census() {
   const entries = (table) => [...sessions].reduce((sum, session) => sum + [...session[table].values()].length, 0);
   return {
-    nativeObjects,
-    nativeResults: results.size,
-    listeners: relay.listeners.values().length,
+    nativeObjects: lib.countObjects(),
+    listeners: listeners.values().length,
     abortListeners: getEventListeners(signal, "abort").length,
     elections: entries("elections"),
     leases: entries("leases"),
@@ -134,7 +109,7 @@ test("clients that are refused, or closed while in use, leave nothing", () => as
 }));
 
 test("`await using` ends a lock, an election and a client", async () => {
-  const dispose = (object) => object[Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")]();
+  const dispose = (object) => object[Symbol.asyncDispose]();
   const holders = async () => (await client.describe("disposed")).holders;
   const other = connect();
   try {

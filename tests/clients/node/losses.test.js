@@ -7,7 +7,7 @@ const { setTimeout: sleep } = require("node:timers/promises");
 const { Client, LockTimeout } = require("fencelock");
 const { TestNode } = require("fencelock/testing");
 
-const MANY = 80; // more than koffi's temporary callbacks
+const MANY = 80;
 const PATIENCE = 60000;
 const limit = { timeout: 2 * PATIENCE };
 let node;

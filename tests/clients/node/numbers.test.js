@@ -52,7 +52,7 @@ test("a description lists no more waiters than requested", async () => {
 });
 
 test("a watch pauses and resumes each time that its reader is late", async (t) => {
-  const { mock } = t.mock.method(lib, "fl_watch_pause");
+  const { mock } = t.mock.method(lib, "pauseWatch");
   const isPaused = () => mock.calls.at(-1)?.arguments[2];
   const names = Array.from({ length: 50 }, (_, i) => `late/${i}`);
   const events = client.watch("late/", { prefix: true });

@@ -78,7 +78,7 @@ test("`await using` cannot know that its block has finished", async () => {
   const lock = await client.acquire("disposed");
   commit(lock);
   await lose(lock);
-  await assert.rejects(lock[Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")](), UNFINISHED);
+  await assert.rejects(lock[Symbol.asyncDispose](), UNFINISHED);
 });
 
 test("the page's loop reports that it has stopped early, and so does a break at any sign of the loss", async () => {

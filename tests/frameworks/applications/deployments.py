@@ -59,7 +59,7 @@ class Deployments:
                                              HOST="127.0.0.1", HOSTNAME="127.0.0.1", FENCELOCK_ENDPOINTS=self.endpoints)
 
         self.assertRegex(start(), r"granted token \d")
-        for library in list(pathlib.Path(deployed).rglob("librelay.so")):  # the control: it finds no other copy
+        for library in list(pathlib.Path(deployed).rglob("fencelock.node")):  # the control: it finds no other copy
             library.unlink()
         self.assertIn("Error", start())
 

@@ -38,8 +38,6 @@ class Installers(unittest.TestCase):
         command = replaced(command, {"pnpm ": f"{pnpm} ",
                                      "/path/to/fencelock/build/clients/node/package": str(modules.PACKAGE.parent)})
         self.new_project()
-        self.assertIn("IGNORED_BUILDS", self.execute(pnpm, "add", modules.PACKAGE, code=1))
-        self.new_project()
         self.execute("sh", "-ec", f"{command}rm -r node_modules; {pnpm} install --frozen-lockfile")
         self.assertRegex(self.execute("node", "--input-type=module", "-e", TAKE_A_LOCK + "await GET();"),
                          r"granted token \d")
@@ -49,7 +47,7 @@ class Installers(unittest.TestCase):
         (self.directory / "app").mkdir()
         (self.directory / "app/route.js").write_text(TAKE_A_LOCK)
         build = modules.project() / "node_modules/.bin/next", "build"
-        self.assertRegex(self.execute(*build, code=1), "koffi|native library")
+        self.assertRegex(self.execute(*build, code=1), "native library")
         (self.directory / "next.config.mjs").write_text(*texts.examples(SECTION, "js", PAGE))
         self.assertRegex(self.execute(*build), r"granted token \d")
 

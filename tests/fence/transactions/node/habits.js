@@ -124,14 +124,6 @@ async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, 
   await pool.end();
 }
 
-/** Before Node.js 24, an enabled AsyncLocalStorage marks each promise, which makes `await` three times as slow. */
-async function promisesAreTrackedOnlyDuringATransaction(database, lock) {
-  const isTracked = () => Object.getOwnPropertySymbols(Promise.resolve()).length > 0;
-  assert.equal(await fenced(database, lock, (tx) => tx.query("SELECT 1").then(isTracked)), parseInt(process.versions.node) < 24);
-  await new Promise(setImmediate);
-  assert.equal(isTracked(), false);
-}
-
 const addressOf = ({ host, port, user, database }) => ({ host, port, user, database });
 
 async function withOwnClient(database, options, use) {
@@ -199,7 +191,6 @@ module.exports = async (driver, database, lock) => {
   if (["mysql2", "mysql2-pool"].includes(driver)) await autocommitIsRestored(database, lock);
   await concurrentCallsNeedAPool(database, lock, driver.endsWith("pool"));
   await codeThatOutlivesTheWorkCannotWrite(database, lock);
-  await promisesAreTrackedOnlyDuringATransaction(database, lock);
   if (driver.startsWith("pg")) await noStatementFollowsTheEndOfTheTransaction(database, lock);
   if (driver === "pg") {
     await aConnectionThatCannotRollBackIsClosed(database, lock);
