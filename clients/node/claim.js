@@ -6,6 +6,7 @@ const { frameworkOf, storeNameOf } = require("./fence-frameworks");
 const { SQLITE, FenceError } = require("./fence-stores");
 /** @import { ClaimOptions, Grant } from "./fenced" */
 /** @import { Adapter } from "./fence-frameworks" */
+/** @typedef {InstanceType<typeof Fence>} Fence */
 
 const RECONNECTS = "postgres.js 3 continues a transaction on a new connection, without its claim, so a stale holder can write "
   + "to any table that has no guard: upgrade to postgres.js 4, or use pg";

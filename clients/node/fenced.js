@@ -13,7 +13,7 @@ const { warnOnce } = require("./notices");
 
 /** @typedef {(connection: any) => any} Work */
 /** @typedef {[lock: Grant | readonly Grant[], options: FenceOptions | Work, work?: Work]} Arguments */
-/** @typedef {{ fence: Fence, isolation?: string, work: Work }} Plan */
+/** @typedef {{ fence: InstanceType<typeof Fence>, isolation?: string, work: Work }} Plan */
 
 const ISOLATION = /^(read uncommitted|read committed|repeatable read|serializable)$/i;
 

@@ -1,7 +1,7 @@
 "use strict";
 // Implements Client.lead(), which repeatedly waits for an ordinary lock and runs the work under it.
-/** @import { Session } from "./session" */
-/** @import { WorkRecord } from "./work-record" */
+/** @typedef {InstanceType<typeof import("./session").Session>} Session */
+/** @typedef {InstanceType<typeof import("./work-record").WorkRecord>} WorkRecord */
 const { setTimeout: sleep } = require("node:timers/promises");
 const { inspect, types } = require("node:util");
 const check = require("./arguments");
@@ -9,6 +9,7 @@ const { FencelockError, InvalidArgument, LockLost, LostAfterCommit, PermissionDe
 const { Lock, runUnderLock } = require("./lock");
 const { warn } = require("./notices");
 const { recordOf } = require("./work-record");
+/** @typedef {InstanceType<typeof FencelockError>} FencelockError */
 
 /** @typedef {{hasBegun?: boolean, lockError?: FencelockError, workError?: any}} Term */
 

@@ -1,5 +1,5 @@
 "use strict";
-/** @import { Session } from "./session" */
+/** @typedef {InstanceType<typeof import("./session").Session>} Session */
 
 /** When this many events are unread, a watch stops reading from the server until the reader catches up. */
 const BACKLOG_MAX = 1000;

@@ -3,6 +3,7 @@
 // committed.
 const { LockLost, LostAfterCommit } = require("./errors");
 /** @import { Commit } from "./index" */
+/** @typedef {InstanceType<typeof LockLost>} LockLost */
 
 /**
  * The outcomes of a fenced transaction. When outcomes are combined, the one that is later in this list wins.

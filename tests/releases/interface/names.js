@@ -3,7 +3,7 @@ const load = require("node:module").createRequire(`${process.argv[2]}/`);
 const ts = load("typescript");
 
 const types = load.resolve("fencelock").replace(/\.js$/, ".d.ts");
-const program = ts.createProgram([types], { lib: ["lib.es5.d.ts"], types: [] });
+const program = ts.createProgram([types], { lib: ["lib.es5.d.ts"], types: [], strict: false });
 const checker = program.getTypeChecker();
 const isOurs = (symbol) => symbol.declarations?.some((d) => !program.isSourceFileDefaultLibrary(d.getSourceFile()));
 
