@@ -20,6 +20,9 @@ CHANGED = {
     "anUnusableTemporaryDirectoryNamesTheOptionThatHelps",  # -Djna.tmpdir is now -Dfencelock.tmpdir
     "aPlainThreadWaitsInTheLibraryButAForkJoinWorkerDoesNot",  # waits for the callback thread's stack to be empty
 }
+# Leaves out the cases for Node.js that call koffi or private functions, which only the released package has.
+NODE_CASES = r'\"$0\"/*.test.js', (r"--test-skip-pattern='a thread that has ended|a watch pauses and resumes' "
+                                   r'\"$0/!(leftovers).test.js\"')
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]
 
@@ -77,8 +80,8 @@ class Mixed(unittest.TestCase):
         library = {"LD_LIBRARY_PATH": BUILD / "src/client"}
         loaded = subprocess.check_output(["ldd", old / "examples/leader"], env=os.environ | library, text=True)
         self.assertIn(f"{BUILD}/src/client/libfencelock.so", loaded)
-        self.run_users(old, library,
-                       [(old / "tests/clients/go-installed", go), *((old / path, BUILD / path) for path in paths)])
+        self.run_users(old, library, [NODE_CASES, (old / "tests/clients/go-installed", go),
+                                      *((old / path, BUILD / path) for path in paths)])
 
     def check_tool(self, tool, node):
         """`tool` and `node` are build directories."""

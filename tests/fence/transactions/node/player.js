@@ -17,7 +17,7 @@ const MODES = {
   lease: { lease: 600000 }, plain: {},
 };
 const THROWN = new Error("of the work");
-const INPUT = fs.openSync("/dev/stdin"); // in Node.js 18, loading mysql2 makes descriptor 0 non-blocking
+const INPUT = fs.openSync("/dev/stdin"); // a module may make descriptor 0 non-blocking
 const clients = {}, locks = {};
 let driver, store, database, framework, form, latestLoss, latestRefusal, latestError;
 
