@@ -10,6 +10,7 @@ channels:
   - nodefaults
 dependencies:
   - gcc =16
+  - binutils
   - python =3.15
   - openjdk =25
   - nodejs =26
