@@ -46,6 +46,7 @@ class Dependencies(Case):
         build = self.directory()
         env = {"PATH": str(self.programs_without("protoc-c")),  # deprecated
                "PKG_CONFIG_LIBDIR": self.libraries_without("raft", "jansson", "cmocka")}
+        env["CC"] = output(TOP / "scripts/toolchains", "cc", env=env)
         output("meson", "setup", "-Dtests=false", "-Dprograms=false", build, TOP, env=env)
         output("ninja", "-C", build, "proto/lock.pb-c.c", env=env)
         for entry in json.loads((build / "compile_commands.json").read_text()):
