@@ -165,7 +165,8 @@ class Java(NativePackage, Case):
         super().setUpClass()
         wine.call("javac", "-J-XX:TieredStopAtLevel=1", "--release", "24", "-d", "classes", "-cp", "classes",
                   HERE / "App.java", *CLIENTS.rglob("Interpreter.java"), *CLIENTS.rglob("Pause.java"))
-        java = [wine.java, "-XX:+UseSerialGC", "--enable-native-access=ALL-UNNAMED"]
+        java = [wine.java, "-XX:+UseSerialGC", "--enable-native-access=ALL-UNNAMED",
+                "-Dstdout.encoding=UTF-8", "-Dstderr.encoding=UTF-8"]
         cls.app = [*java, "-XX:TieredStopAtLevel=1", "-Xms16m", "-Xmx16m", "-XX:+AlwaysPreTouch", "App"]
         cls.interpreter = [*java, "-XX:-UseCountedLoopSafepoints", "-XX:CompileCommand=quiet",
                            "-XX:CompileCommand=BackgroundCompilation,Pause::spin,false", "Interpreter"]
