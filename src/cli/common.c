@@ -447,6 +447,8 @@ static const char *advice_for(const struct fl_error_info *error)
         return "To see which cluster grants which names, run fencelock placement show.";
     if (strcmp(error->reason, "NAME_MOVING") == 0)
         return "To complete an unfinished move, run fencelock placement sync.";
+    if (strstr(error->message, "this process admits no client") != NULL)
+        return "";
     if (strcmp(error->reason, "NODE_STARTING") == 0)
         return "Try the other nodes with --endpoints. If this node logs \"is empty: waiting for a "
                "cluster\", it has no data. If you use several clusters, set `require_placement` on "

@@ -10,11 +10,9 @@
 /* For the settings that the access document has replaced. */
 #define FL_OPTIONS_USE_DOCUMENT                                                                    \
     "Rules, secrets and the limits of clients are in the access document. To upgrade, do not "     \
-    "just "                                                                                        \
-    "delete the settings. While 0.13.0 still runs, run `fencelock access import`, set rules = "    \
-    "cluster, remove credentials, identity_acquires and the client_* limits, and reload. For a "   \
-    "new "                                                                                         \
-    "cluster or old data, see docs/operations/teams.md"
+    "just delete the settings. While 0.13.0 still runs, run `fencelock access import` without "    \
+    "--config, set rules = cluster, remove credentials, identity_acquires and the client_* "       \
+    "limits, and reload. For a new cluster or old data, see docs/operations/teams.md"
 
 enum trait {
     FLAG = 1 << 0,    /* needs no value on the command line */

@@ -74,10 +74,9 @@ static inline bool fl_call_has(enum fl_request_type type, enum fl_call_trait tra
     "changing the access document needs the rule \"all *\", or a node's settings with --config"
 #define FL_ACCESS_EXISTS "is not needed: the cluster already has an access document"
 #define FL_ACCESS_HAS_FILES                                                                        \
-    "of the document would drop the secrets and limits that 0.13.0 reads from its settings. Run "  \
-    "`fencelock access import` while all nodes run 0.13.0, or write the document yourself and "    \
-    "run "                                                                                         \
-    "`fencelock access apply` (docs/operations/teams.md)"
+    "is refused: it would drop the secrets and limits that 0.13.0 reads from its settings. "       \
+    "While all nodes and gateways run 0.13.0, run `fencelock access import` without --config. "    \
+    "Or write the document yourself, and run `fencelock access apply` (docs/operations/teams.md)"
 
 /* 0: no call has this path. */
 enum fl_request_type fl_call_find(const char *path);

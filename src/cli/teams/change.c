@@ -10,12 +10,11 @@
 
 int cli_error_without_document(void)
 {
-    return cli_error("this cluster has no access document yet. For a new cluster, run \"fencelock "
-                     "init --admin NAME\". "
-                     "For an open one that is in use, run \"fencelock access import\", whose "
-                     "document allows everybody everything. "
-                     "For one with rules from a file, use \"fencelock access show\" and "
-                     "\"fencelock access apply\" (docs/operations/teams.md)");
+    return cli_error(
+        "this cluster has no access document yet. For a new cluster, run \"fencelock "
+        "init --admin NAME\". For one that is in use, run \"fencelock access import\". "
+        "It takes over the rules of nodes that run 0.13.0, and leaves an open cluster "
+        "open (docs/operations/teams.md)");
 }
 
 int cli_read_access(const struct cli_common *common, struct fl_access_info **ret_info)

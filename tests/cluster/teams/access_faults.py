@@ -109,6 +109,20 @@ class Restore(Secured):
         self.assertIn("leaked limit holds=5\n", self.restored)
         self.assertEqual(self.restore("saved", "--access=backup"), {"ops", "leaked"})
 
+    def test_the_administrator_gets_a_secret_before_the_other_nodes_are_added(self):
+        self.start()
+        self.tool("backup", "saved")
+        peer, settings = free_address(), self.dir / "copy.conf"
+        settings.write_text(f"cluster = copy\nnode_id = 1\ndir = {self.dir / 'copy'}\ndisk_reserve = 4M\n"
+                            f"listen = 127.0.0.1:0\npeer_listen = {peer}\nrules = cluster\n"
+                            f"peer = 1={peer}\npeer = 2={free_address()}\npeer = 3={free_address()}\n")
+        run(TOOL, "restore", "saved", "--config", settings, "--access=no-secrets", cwd=self.dir, env=environment())
+        with Daemon("--config", settings).await_ready() as daemon:
+            rotate = TOOL, "team", "rotate", "ops", "--config", settings
+            run(*rotate, "--timeout=1s", env=environment(), code=69)
+            secret = run(*rotate, f"--peer=1={peer}", env=environment()).stdout.strip()
+            run(TOOL, "team", "ls", env=environment(ENDPOINTS=daemon.grpc, CREDENTIAL=secret))
+
     def test_a_backup_from_before_the_import_takes_a_document(self):
         self.prepare()
         self.secrets["ops"] = "ops"

@@ -41,7 +41,9 @@ class OpenCluster(Secured):
         self.await_readiness(503)
         self.bed.nodes[1].process.await_log("remove that setting and reload")
         self.assertIn("remove that setting and reload", self.http(1, "/readyz").body)
-        self.assertIn("remove that setting and reload", self.tool("ls", "--timeout=3s", nodes=[1], code=69).stderr)
+        refusal = self.tool("ls", "--timeout=3s", nodes=[1], code=69).stderr
+        self.assertIn("remove that setting and reload", refusal)
+        self.assertNotIn("restore", refusal)
         for call in (self.stranger.Status, self.stranger.create_session, self.stranger.BeginBackup, lambda: next(watch),
                      lambda: self.stranger.Release(**self.hold),
                      lambda: self.stranger.Acquire(name="new", lease_ms=9000),
