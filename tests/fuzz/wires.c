@@ -269,6 +269,12 @@ bool fl_conn_matches_name(const struct fl_conn *c, const char *name)
     return false;
 }
 
+bool fl_conn_has_common_name(const struct fl_conn *c, const char *name)
+{
+    (void)c, (void)name;
+    return false;
+}
+
 bool fl_conn_is_open(const struct fl_conn *c)
 {
     return c->state == OPEN;
