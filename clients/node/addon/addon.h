@@ -55,7 +55,9 @@ struct client {
 
 struct instance {
     napi_env env;
-    napi_ref listener; /* nullptr once the thread is ending */
+    /* Counts the clients, so that a sandbox without any, such as Jest's, can be collected. nullptr
+     * once the thread is ending. */
+    napi_ref listener;
     bool is_main_thread;
     struct objects objects;
     struct client *clients;

@@ -536,6 +536,9 @@ static napi_value start(napi_env env, napi_callback_info info)
         !instance_start(env, arguments[0], is_main_thread) ||
         napi_create_object(env, &result) != napi_ok)
         return nullptr;
+    /* Whoever can still create a client keeps the listener alive. */
+    if (napi_set_named_property(env, result, "listener", arguments[0]) != napi_ok)
+        return nullptr;
     for (size_t i = 0; i < sizeof functions / sizeof *functions; i++)
         if (napi_create_function(env, functions[i].name, NAPI_AUTO_LENGTH, invoke,
                                  (void *)&functions[i], &value) != napi_ok ||

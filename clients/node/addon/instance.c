@@ -117,7 +117,7 @@ bool instance_start(napi_env env, napi_value listener, bool is_main_thread)
     /* Hooks run in reverse order, so ours runs before Node.js destroys the wakers. */
     return start_waker(instance, &instance->wakers[0]) &&
            start_waker(instance, &instance->wakers[1]) &&
-           napi_create_reference(env, listener, 1, &instance->listener) == napi_ok &&
+           napi_create_reference(env, listener, 0, &instance->listener) == napi_ok &&
            napi_add_env_cleanup_hook(env, on_thread_end, instance) == napi_ok;
 }
 
@@ -127,6 +127,7 @@ int64_t instance_take_client(struct instance *instance, struct fl_client *native
 
     *client = (struct client){.native = native, .instance = instance, .next = instance->clients};
     instance->clients = client;
+    napi_reference_ref(instance->env, instance->listener, nullptr);
     fl_client_set_wake(native, wake, client);
     return objects_add(&instance->objects, OBJECT_CLIENT, client);
 }
@@ -145,6 +146,7 @@ void instance_free_client(struct instance *instance, int64_t handle)
     fl_client_set_wake(client->native, nullptr, nullptr);
     fl_client_free(client->native);
     free(client);
+    napi_reference_unref(instance->env, instance->listener, nullptr);
 }
 
 void instance_keep_alive(struct client *client, bool is_needed)

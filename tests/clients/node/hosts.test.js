@@ -85,6 +85,23 @@ test("a thread that has ended leaves no thread, descriptor or native memory of t
   }, first);
 });
 
+test("a sandbox is collected once it has no client, and not before", () => {
+  const output = execFileSync(process.execPath, ["--expose-gc", path.join(__dirname, "sandboxes.js")], { timeout: 60000 });
+  assert.deepEqual(JSON.parse(output), { unused: "collected", closed: "collected", open: "alive" });
+});
+
+test("the package for all platforms loads in a program that may read only its own files", (t) => {
+  const app = fs.mkdtempSync(path.join(os.tmpdir(), "fencelock-")), copy = path.join(app, "fencelock");
+  t.after(() => fs.rmSync(app, { recursive: true }));
+  fs.cpSync(path.dirname(require.resolve("fencelock")), copy, { recursive: true });
+  const platform = path.join(copy, "platforms", `${process.platform}-${process.arch}`);
+  fs.mkdirSync(platform, { recursive: true });
+  fs.renameSync(path.join(copy, "fencelock.node"), path.join(platform, "fencelock.node"));
+  const flags = ["--permission", "--allow-addons", `--allow-fs-read=${app}`, "--no-warnings"];
+  const said = execFileSync(process.execPath, [...flags, "-p", "typeof require('./fencelock').Client"], { cwd: app });
+  assert.equal(said.toString(), "function\n");
+});
+
 test("answers that keep arriving do not starve the event loop", async () => {
   const pause = new Int32Array(new SharedArrayBuffer(4));
   let answersInTurn = 0, mostInTurn = 0, next;
