@@ -297,8 +297,9 @@ class Files(unittest.TestCase):
             self.expect_warning(bed, text)
 
     def test_a_node_that_waits_for_rules_says_that_it_has_no_leader(self):
-        bed = self.enterContext(Bed(nodes=2, access=OPEN))
+        bed = self.enterContext(Bed(nodes=2))
         bed.kill(1, 2)
+        bed.options.append("--rules=cluster")
         bed.start(1)
         done = bed.tool("status", "--check", "--timeout", "1s", ids=[1], check=False)
         self.assertEqual((done.returncode, done.stdout), (2, "a node answers, but is not ready\n\n"))

@@ -128,6 +128,7 @@ class Cluster(contextlib.ExitStack):
 
     def json(self, node, who, secret):
         context = ssl.create_default_context(cafile=self.pki.old_ca)
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the certificates of Pki have no key identifiers
         context.load_cert_chain(self.pki.issued[who].path)
         link = self.enter_context(contextlib.closing(
             http.client.HTTPSConnection(self.bed.http[node], timeout=PATIENCE, context=context)))
