@@ -37,7 +37,7 @@ static void add_node_options(struct fl_buf *list, const char *folder,
 {
     static const char *const own[] = {"--cluster=restore-rehearsal", "--node-id=1",
                                       "--peer=1=127.0.0.1:3363",     "--peer-listen=127.0.0.1:3363",
-                                      "--listen=" ENDPOINT,          "--disk-reserve=4MiB",
+                                      ("--listen=" ENDPOINT),        "--disk-reserve=4MiB",
                                       "--log-level=error",           "--dir"};
     static const char *const inherited[] = {"--tls-", "--peer-name=", "--rules="};
 
