@@ -401,7 +401,7 @@ groups:
           summary: The processes of {{ $labels.job }} have different limits
           description: What a client may do depends on its endpoint. "fencelock status" names the setting.
           verdict: SETTINGS_DIFFER
-          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#settings-differ
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#settings-differ-or-are-ignored
 
       - alert: FencelockTeamNearLimit
         expr: max by (job, identity, limit) (fencelock_team_used / fencelock_team_limit) >= 0.8
