@@ -55,18 +55,21 @@ class DiskFaults(unittest.TestCase):
             self.assertFalse(session.is_lost())
             session.close()
 
-    def test_a_node_whose_disk_hangs_hears_its_stop_signals(self):
+    def test_a_follower_whose_disk_hangs_hears_its_stop_signals(self):
+        """A leader would hand over, and the main thread waits for the disk when it stores the new term."""
         with DiskBed() as bed:
             session = Session(bed, ttl_ms=3000)
             session.acquire("before")
+            bed.converged()
             leader = bed.leader()
-            session.ids = [i for i in bed.nodes if i != leader]
-            bed.disks[leader].ask("hang")
+            follower = next(i for i in bed.nodes if i != leader)
+            session.ids = [i for i in bed.nodes if i != follower]
+            bed.disks[follower].ask("hang")
             self.assertTrue(session.acquire("while/it/hangs").granted)
             for line in "stopping: notifying clients", "a second stop signal":
-                bed.nodes[leader].process.terminate()
-                wait_for(lambda: line in bed.log(leader), line)
-            bed.disks[leader].ask("go")
+                bed.nodes[follower].process.terminate()
+                wait_for(lambda: line in bed.log(follower), line)
+            bed.disks[follower].ask("go")
             session.close()
 
     def fail_once(self, bed, session, victim, call):
