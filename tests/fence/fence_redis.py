@@ -59,6 +59,7 @@ class FenceTest(unittest.TestCase):
 
     def test_each_released_kit_reads_the_key_of_a_name_with_permits(self):
         self.addCleanup(self.redis, "FUNCTION", "LOAD", "REPLACE", texts.kit("redis.lua"))
+        strict = texts.released_kits("redis.lua", since="81c6e1dd")
         for kit, claimed in itertools.product(set(texts.released_kits("redis.lua")), (0, 1, 2 ** 53 - 2)):
             self.redis("FLUSHALL")
             self.redis("FUNCTION", "LOAD", "REPLACE", texts.kit("redis.lua"))
@@ -66,8 +67,8 @@ class FenceTest(unittest.TestCase):
                 self.claim(claimed)
             self.assertEqual(self.redis("FCALL", "fencelock_claim_slot", 2, FENCE, "slot", 2 ** 53 - 1), "OK")
             self.redis("FUNCTION", "LOAD", "REPLACE", kit)
-            if claimed:
-                self.assertEqual(self.pay(claimed), "1")
+            if claimed:  # only from 0.13.0 on does a permit fence out an exclusive holder
+                self.assertRegex(self.pay(claimed), f"is stale: {2 ** 53 - 1} has" if kit in strict else "^1$")
             self.assertEqual(self.claim(2 ** 53), "OK")
 
     def test_a_claim_rejects_a_stale_writer_before_the_new_holder_writes(self):

@@ -149,7 +149,8 @@ class Installed(unittest.TestCase):
         self.assertGreater(len(promised), 30)
         self.assertEqual(set(exported), promised)
         self.assertEqual(set(exported.values()), {"FENCELOCK_0.1", "FENCELOCK_0.2", "FENCELOCK_0.3", "FENCELOCK_0.5",
-                                                  "FENCELOCK_0.8", "FENCELOCK_0.9", "FENCELOCK_0.10", "FENCELOCK_0.13"})
+                                                  "FENCELOCK_0.8", "FENCELOCK_0.9", "FENCELOCK_0.10", "FENCELOCK_0.13",
+                                                  "FENCELOCK_0.14"})
 
     def commands(self):
         said = output_of(os.path.join(self.prefix, "bin", "fencelock"), "--help")

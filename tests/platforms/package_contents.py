@@ -28,7 +28,7 @@ class PackageContents(Case):
 
     def test_the_licences_name_the_versions_that_are_inside(self):
         package = self.unpacked("clients/node/package/*.tgz", "gztar")
-        [notices], [library] = package.rglob("LICENSE.third-party"), package.rglob("libfencelock.so")
+        [notices], [library] = package.rglob("LICENSE.third-party"), package.rglob("fencelock.node")
         versions = dict(re.findall(r"^======== (\S+) (\S+)", notices.read_text(), re.M))
         for name, version in versions.items():
             self.assertRegex(version, r"^\d+\.\d+", name)

@@ -22,7 +22,7 @@ COMMANDS = {
     "fencelock cert a": "",
     "fencelock cert b --host localhost": "fencelock cert a",
     "fencelock cert a --renew": "fencelock cert a",
-    "fencelock cert ca --renew": "fencelock cert a && touch certs/ca.key.new",
+    "fencelock cert ca --renew": "fencelock cert a",
     "fencelock cert ca --drop-old": "fencelock cert a && fencelock cert ca --renew",
     "fencelock setup a": "",
     "fencelock credential a --add credentials > secret": "",
@@ -151,6 +151,10 @@ class Modes(Case):
         for command, before in COMMANDS.items():
             with self.subTest(command):
                 self.check_modes(self.directory_after(f"{before}\n{command}"))
+
+    def test_a_new_key_does_not_take_the_mode_of_a_leftover(self):
+        self.check_modes(self.directory_after(
+            "fencelock cert a && touch certs/ca.key.$$.new && exec fencelock cert ca --renew"))
 
     @unittest.skipIf(os.geteuid(), "needs root to give a file to another user")
     def test_a_readable_file_of_another_user_gets_no_secret(self):

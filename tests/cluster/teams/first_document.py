@@ -81,7 +81,7 @@ class Limits(unittest.TestCase):
         bed = self.enterContext(Bed(nodes=1))
         for command in "team limit * holds=1", "team ls", "access show":
             self.assertRegex(bed.tool(*command.split(), code=70).stderr,
-                             "new cluster.*init --admin.*open.*access import")
+                             "new cluster.*init --admin.*in use.*access import")
         bed.tool("access", "import")
         bed.tool("team", "limit", "*", "holds=1")
         bed.tool("run", "job", "--", "true")

@@ -16,8 +16,8 @@ def kit(name):
     return pathlib.Path(FENCES, name).read_text()
 
 
-def released_kits(name):
-    return [pathlib.Path(released.source(commit), "fence", name).read_text() for commit in released.commits()]
+def released_kits(name, since=None):
+    return [pathlib.Path(released.source(commit), "fence", name).read_text() for commit in released.commits(since)]
 
 
 def section(heading, page="docs/reference/stores.md"):
