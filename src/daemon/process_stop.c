@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "base/process.h"
 #include "daemon/notify.h"
 #include "daemon/outputs.h"
 #include "daemon/process_state.h"
@@ -224,16 +225,46 @@ void fl_process__on_stop_report(void *ctx, const uint8_t *data, size_t len)
         fl_driver_step_down(p->driver);
 }
 
+static const int stop_signals[] = {SIGTERM, SIGINT};
+
+[[noreturn]] static void exit_immediately(int number)
+{
+    fl_warn("daemon", "received a second stop signal: exiting immediately");
+    fl_outputs_flush();
+    _exit(128 + number);
+}
+
+static void *await_signal(void *signals)
+{
+    int number;
+
+    FL_REQUIRE(sigwait(signals, &number) == 0);
+    exit_immediately(number);
+}
+
+/* The main thread closes the store, and hears nothing while that waits for a disk that hangs. */
+static void leave_signals_to_thread(void)
+{
+    static sigset_t signals;
+    pthread_t thread;
+
+    sigemptyset(&signals);
+    for (size_t i = 0; i < FL_ARRAY_LEN(stop_signals); i++)
+        sigaddset(&signals, stop_signals[i]);
+    if (fl_thread_start_small(&thread, await_signal, &signals) != FL_OK)
+        return;
+    pthread_detach(thread);
+    pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+}
+
 static void on_signal(uv_signal_t *handle, int number)
 {
     struct process *p = handle->data;
 
-    if (p->is_stopping) {
-        fl_warn("daemon", "received a second stop signal: exiting immediately");
-        fl_outputs_flush();
-        _exit(128 + number);
-    }
+    if (p->is_stopping)
+        exit_immediately(number);
     p->is_stopping = true;
+    leave_signals_to_thread();
     fl_notify("STOPPING=1");
     fl_timer_clear(p->loop, &p->watchdog);
     fl_info("daemon", "stopping: notifying clients and transferring leadership");
@@ -244,13 +275,11 @@ static void on_signal(uv_signal_t *handle, int number)
 
 void fl_process__watch_signals(struct process *p)
 {
-    static const int numbers[] = {SIGTERM, SIGINT};
-
     /* If our parent ignored SIGCHLD, we would not get the exit status of the snapshot writer. */
     signal(SIGCHLD, SIG_DFL);
-    for (size_t i = 0; i < FL_ARRAY_LEN(numbers); i++) {
+    for (size_t i = 0; i < FL_ARRAY_LEN(stop_signals); i++) {
         uv_signal_init(fl_loop_uv(p->loop), &p->signals[i]);
         p->signals[i].data = p;
-        uv_signal_start(&p->signals[i], on_signal, numbers[i]);
+        uv_signal_start(&p->signals[i], on_signal, stop_signals[i]);
     }
 }

@@ -6,7 +6,7 @@ import unittest
 
 import grpc
 
-from rig import DiskBed, can_have_disks, now, wait_for
+from rig import DiskBed, can_have_disks, is_listening, now, wait_for
 from rig.calls import error_of
 from rig.sessions import Session
 from torture import OPTIONS, ROUNDS, SEED, Rounds
@@ -55,21 +55,19 @@ class DiskFaults(unittest.TestCase):
             self.assertFalse(session.is_lost())
             session.close()
 
-    def test_a_follower_whose_disk_hangs_hears_its_stop_signals(self):
-        """A leader would hand over, and the main thread waits for the disk when it stores the new term."""
+    def test_a_node_whose_disk_hangs_hears_its_stop_signals(self):
         with DiskBed() as bed:
             session = Session(bed, ttl_ms=3000)
             session.acquire("before")
-            bed.converged()
             leader = bed.leader()
-            follower = next(i for i in bed.nodes if i != leader)
-            session.ids = [i for i in bed.nodes if i != follower]
-            bed.disks[follower].ask("hang")
+            session.ids = [i for i in bed.nodes if i != leader]
+            bed.disks[leader].ask("hang")
             self.assertTrue(session.acquire("while/it/hangs").granted)
-            for line in "stopping: notifying clients", "a second stop signal":
-                bed.nodes[follower].process.terminate()
-                wait_for(lambda: line in bed.log(follower), line)
-            bed.disks[follower].ask("go")
+            bed.nodes[leader].process.terminate()
+            wait_for(lambda: not is_listening(bed.peer_ports[leader]), "the node to begin closing its store")
+            bed.nodes[leader].process.terminate()
+            wait_for(lambda: "a second stop signal" in bed.log(leader), "the second signal")
+            bed.disks[leader].ask("go")
             session.close()
 
     def fail_once(self, bed, session, victim, call):
