@@ -23,9 +23,9 @@ final class LibraryFile {
         var error = new UnsatisfiedLinkError("cannot load Fencelock's native library from a temporary directory. If that is "
             + "read-only or mounted with noexec, start Java with -Dfencelock.tmpdir=DIRECTORY, for a writable directory "
             + "without noexec");
-        for (Path directory : directories()) {
+        for (String directory : directories()) {
             try (InputStream library = open()) {
-                return loadFrom(directory, library);
+                return loadFrom(Path.of(directory), library);
             } catch (IOException | IllegalArgumentException cause) {
                 error.addSuppressed(cause);
             }
@@ -33,13 +33,14 @@ final class LibraryFile {
         throw error;
     }
 
-    /** Hardened servers mount /tmp with noexec, so the user's cache is the second choice. */
-    private static List<Path> directories() {
+    /** Hardened servers mount /tmp with noexec, so the user's cache is the second choice. The locale may make it no path. */
+    private static List<String> directories() {
         String chosen = System.getProperty("fencelock.tmpdir"), cache = System.getenv("XDG_CACHE_HOME");
         if (chosen != null)
-            return List.of(Path.of(chosen));
-        return List.of(Path.of(System.getProperty("java.io.tmpdir")), cache == null || cache.isEmpty()
-            ? Path.of(System.getProperty("user.home"), ".cache", "fencelock") : Path.of(cache, "fencelock"));
+            return List.of(chosen);
+        if (cache == null || cache.isEmpty())
+            cache = System.getProperty("user.home") + "/.cache";
+        return List.of(System.getProperty("java.io.tmpdir"), cache + "/fencelock");
     }
 
     /** Only the jar of `make dist` has two libraries for Linux. Any other was built with this machine's C library. */
