@@ -27,12 +27,13 @@ FIXTURE(begin, fl_fast_sessions_free)
 static void limit_holds(uint64_t n)
 {
     static struct fl_access *document;
+    struct fl_access *old = document;
     struct fl_buf items = FL_BUF_INIT;
 
-    fl_access_free(document);
     fl_access_item_put(&items, &(struct fl_access_item){.limit = FL_TEAM_HOLDS, .value = n});
     assert_int_equal(fl_access_new(NULL, fl_buf_str(&items), &document), FL_OK);
     fl_fast_sessions_set_access(gateway, document);
+    fl_access_free(old);
     fl_buf_deinit(&items);
 }
 
