@@ -2,8 +2,6 @@
 #ifndef FL_BASE_CLIENT_VARIABLES_H
 #define FL_BASE_CLIENT_VARIABLES_H
 
-#include <stdbool.h>
-
 #define FL_CLIENT_VARIABLES_WHY_BYTES 256
 
 /* Returns false, with a message in `why`, if a variable is nearly the name of a setting that has no

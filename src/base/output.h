@@ -3,8 +3,6 @@
 #ifndef FL_BASE_OUTPUT_H
 #define FL_BASE_OUTPUT_H
 
-#include <stdbool.h>
-
 /* Use this instead of fflush(stdout). Returns the errno of the first write that failed, or 0. */
 int fl_output_flush(void);
 

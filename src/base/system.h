@@ -4,7 +4,6 @@
 #ifndef FL_BASE_SYSTEM_H
 #define FL_BASE_SYSTEM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,8 +3,6 @@
 #ifndef FL_CLI_CA_FILE_H
 #define FL_CLI_CA_FILE_H
 
-#include <stdbool.h>
-
 #include "base/buf.h"
 
 /* The name of the file for clients that cannot read revocation lists, such as Java's. It does not

@@ -3,8 +3,6 @@
 #ifndef FL_CLI_PRIVATE_FILE_H
 #define FL_CLI_PRIVATE_FILE_H
 
-#include <stdbool.h>
-
 /* Removes the permissions of the group and of others, if `file` is a regular file. Returns false
  * if it belongs to another user and stays readable. It is no error if our own file keeps its mode,
  * because some file systems have no modes. */

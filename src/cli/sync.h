@@ -3,8 +3,6 @@
 #ifndef FL_CLI_SYNC_H
 #define FL_CLI_SYNC_H
 
-#include <stdbool.h>
-
 /* Syncs a directory to disk. Returns false and sets errno on failure. It is not an error if we may
  * not read the directory, or if its file system cannot sync directories. */
 bool cli_sync_directory(const char *directory);

@@ -3,8 +3,6 @@
 #ifndef FL_GATEWAY_FAST_TOKENS_H
 #define FL_GATEWAY_FAST_TOKENS_H
 
-#include <stdbool.h>
-
 #include <protobuf-c/protobuf-c.h>
 
 struct fl_gateway;

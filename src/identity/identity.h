@@ -31,7 +31,6 @@
 #ifndef FL_IDENTITY_IDENTITY_H
 #define FL_IDENTITY_IDENTITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FL_CLUSTERS_MAX 32

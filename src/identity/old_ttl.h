@@ -4,7 +4,6 @@
 #ifndef FL_IDENTITY_OLD_TTL_H
 #define FL_IDENTITY_OLD_TTL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -15,7 +15,6 @@
 #ifndef FL_IDENTITY_PREDECESSOR_H
 #define FL_IDENTITY_PREDECESSOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What a probe found at one address. */

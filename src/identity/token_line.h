@@ -6,7 +6,6 @@
 #ifndef FL_IDENTITY_TOKEN_LINE_H
 #define FL_IDENTITY_TOKEN_LINE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

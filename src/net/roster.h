@@ -15,7 +15,6 @@
 #ifndef FL_NET_ROSTER_H
 #define FL_NET_ROSTER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "net/loop.h"

@@ -4,7 +4,6 @@
 #ifndef FL_NET_SYSTEM_H
 #define FL_NET_SYSTEM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

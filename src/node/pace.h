@@ -23,7 +23,6 @@
 #ifndef FL_NODE_PACE_H
 #define FL_NODE_PACE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

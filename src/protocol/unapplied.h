@@ -3,8 +3,6 @@
 #ifndef FL_PROTOCOL_UNAPPLIED_H
 #define FL_PROTOCOL_UNAPPLIED_H
 
-#include <stdbool.h>
-
 #include "base/arena.h"
 
 enum fl_unapplied_kind {

@@ -3,7 +3,6 @@
 #ifndef FL_RAFT_FITNESS_H
 #define FL_RAFT_FITNESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* How fit a voter is to lead, from best to worst. A voter with several faults is rated by the worst

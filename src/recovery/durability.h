@@ -2,8 +2,6 @@
 #ifndef FL_RECOVERY_DURABILITY_H
 #define FL_RECOVERY_DURABILITY_H
 
-#include <stdbool.h>
-
 #include "store/store.h"
 
 /* Whether the directory is in memory, or would be if it were created. A directory that is marked as

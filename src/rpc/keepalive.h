@@ -6,7 +6,6 @@
 #ifndef FL_RPC_KEEPALIVE_H
 #define FL_RPC_KEEPALIVE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A summary of the calls that are open on a connection. Initialise it to zero. */

@@ -7,7 +7,6 @@
 #ifndef FL_STORE_STORE_TAIL_H
 #define FL_STORE_STORE_TAIL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

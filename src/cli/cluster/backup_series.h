@@ -6,7 +6,6 @@
 #ifndef FL_CLI_CLUSTER_BACKUP_SERIES_H
 #define FL_CLI_CLUSTER_BACKUP_SERIES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The suffix that a backup's file name has while the backup is being written. */

@@ -2,7 +2,6 @@
 #ifndef FL_CLI_DEV_DEV_REDIS_H
 #define FL_CLI_DEV_DEV_REDIS_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 struct dev_redis {

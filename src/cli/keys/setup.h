@@ -3,7 +3,6 @@
 #ifndef FL_CLI_KEYS_SETUP_H
 #define FL_CLI_KEYS_SETUP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/endpoint.h"

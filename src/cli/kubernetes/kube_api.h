@@ -4,7 +4,6 @@
 
 #include <jansson.h>
 #include <openssl/types.h>
-#include <stdbool.h>
 
 #define KUBE_CORE      "/api/v1"
 #define KUBE_APPS      "/apis/apps/v1"

@@ -31,7 +31,6 @@
 #ifndef FL_CLI_KUBERNETES_KUBE_PLAN_H
 #define FL_CLI_KUBERNETES_KUBE_PLAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define KUBE_NODES_MAX 5

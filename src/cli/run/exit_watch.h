@@ -2,7 +2,6 @@
 #ifndef FL_CLI_RUN_EXIT_WATCH_H
 #define FL_CLI_RUN_EXIT_WATCH_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* A watch on one process. At most one of its two descriptors is open, and it stays open until our

@@ -12,7 +12,6 @@
 
 #include <limits.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/socket.h>
 #include <sys/un.h>

@@ -3,7 +3,6 @@
 #ifndef FL_CLI_SHOW_MOMENT_H
 #define FL_CLI_SHOW_MOMENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Reads an age ("90m", "-1h", "1w", "2 days ago"), a day and a time ("02:00", "yesterday 23:30",

@@ -5,7 +5,6 @@
 #define FL_NET_TLS_CHAIN_H
 
 #include <openssl/x509.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FL_CHAIN_WHY_BYTES 256

@@ -5,7 +5,6 @@
 #define FL_NET_TLS_REVOCATION_H
 
 #include <openssl/x509.h>
-#include <stdbool.h>
 
 /* Whether any list revokes the current certificate, or a trusted CA above the end of its chain.
  * Call it from a verify callback. */

@@ -14,7 +14,6 @@
 #define FL_NET_TLS_SWAPPED_CAS_H
 
 #include <openssl/x509.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A zeroed structure is an empty list. The list does not change after it is initialised, so threads

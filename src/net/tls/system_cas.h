@@ -4,7 +4,6 @@
 #define FL_NET_TLS_SYSTEM_CAS_H
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 
 /* Makes `ctx` trust the system's CAs. It honours SSL_CERT_FILE and SSL_CERT_DIR. Finding no CA is
  * not a failure. */
