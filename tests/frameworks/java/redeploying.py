@@ -10,7 +10,7 @@ from frameworks.installing import installed
 from frameworks.java import recipes, toolchain
 from rig import Process, environment, free_port, run, throw_away_node, wait_for
 
-TOMCAT = "org.apache.tomcat:tomcat:11.0.24:tar.gz"
+TOMCAT = "org.apache.tomcat:tomcat:11.0.24:tar.gz"  # the newest whole distribution that could be downloaded
 SERVLET = toolchain.HERE.parent / "applications/tomcat/Payouts.java"
 USERS = '<tomcat-users><user username="test" password="test" roles="manager-script"/></tomcat-users>'
 

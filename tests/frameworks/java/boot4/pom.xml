@@ -12,6 +12,7 @@
   <properties>
     <java.version>25</java.version>
     <junit-jupiter.version>6.1.3</junit-jupiter.version>
+    <!-- Not every module of 7.13 that these tests need could be downloaded. -->
     <shedlock.version>7.12.0</shedlock.version>
     <mybatis.version>3.6.0</mybatis.version>
     <mybatis-spring.version>4.1.0</mybatis-spring.version>
