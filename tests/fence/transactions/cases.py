@@ -103,13 +103,13 @@ class Cases:
         self.expect_loss("not_committed", "fenced", "a", "")
         self.expect_loss("not_committed", "release", "a")
 
-    def test_a_loss_during_work_that_commits_is_not_lock_lost(self):
+    def test_a_loss_during_work_that_commits_ends_the_block_and_not_the_transaction(self):
         self.expect("working", "block", "b", self.name + "/block")
         self.enter("b")
         self.insert(1)
         self.lose("b", self.name + "/block")
         self.expect("ok", "return")
-        self.expect("lost after commit", "return")
+        self.expect_loss("committed", "return")
         self.assert_payments(1)
 
     def test_a_plain_release_does_not_say_that_the_work_has_finished(self):

@@ -208,17 +208,16 @@ class DjangoCases(Blocking):
         self.expect("ok", "return")
         self.expect_loss("committed", "fenced", "a", "")
 
-    def test_a_block_is_done_only_if_the_atomic_around_its_fenced_call_has_committed(self):
+    def test_a_fenced_call_has_committed_only_if_the_atomic_around_it_has(self):
         name = self.name + "/block"
-        for end, outcome in ("return", "lost after commit"), ("throw", "lost"):
+        for end, commit in ("return", "committed"), ("throw", "unknown"):
             self.expect("working", "block", "held", name)
-            self.assertEqual(self.pay("held", 1), "ok")
             self.transaction()
             self.assertEqual(self.pay("held", 10), "ok")
             self.expect("ok|thrown", end)
             self.lose("held", name)
-            self.expect(outcome, "return")
-        self.assert_payments(1, 1, 10)
+            self.expect_loss(commit, "return")
+        self.assert_payments(10)
 
 
 class WriteLockCases(Blocking):

@@ -2,8 +2,8 @@
 
     play.py fenced|claim|plain|trips|pgpool|pgbouncer LANGUAGE COMMAND...
 
-`claim` plays claim_cases.py instead, and `plain` its quick cases without a framework. `trips` plays round_trips.py,
-and `pgpool` plays behind_pgpool.py. `pgbouncer` plays its fenced cases behind PgBouncer.
+`claim` plays claim_cases.py instead, and `plain` its quick cases without a framework, and loss_cases.py. `trips` plays
+round_trips.py, and `pgpool` plays behind_pgpool.py. `pgbouncer` plays its fenced cases behind PgBouncer.
 The command starts the language's player; ONLY=TEXT selects tests by name.
 MYSQL_SERVER chooses among those of databases.py. RELEASED_KITS=1 loads the kits of the last release.
 
@@ -18,17 +18,20 @@ A player reads lines of fields with tabs between them, and answers each with one
                                       in the block of its retry loop
     grant KEY NAME TOKEN              a token without a lock
     release KEY
-    token KEY | check KEY
-    await_loss KEY                    without telling the work, as is_valid() would
-    QUESTION KEY                      one of the plan's VALIDITY_QUESTIONS, such as is_valid: answers 1 or 0
+    token KEY | check KEY [NEED]      NEED in milliseconds
+    await_loss KEY                    polls the lock
+    await_signal KEY                  waits for the language's signal or listener of a block's lock
+    is_valid KEY                      answers 1 or 0
+    log KEY                           reads everything that a log line or a health check could
     last_commit                       the field of the latest "lost"
+    last_retry                        two digits: whether it is retryable by default, and after a commit
     last_loss                         its message
     last_refusal                      the message of the latest "fence"
     claim KEY,... WAIT                in milliseconds, "forever" or empty
     transaction                       of the language's framework, with a work as in
     fenced KEY,... RESOURCE [WAIT]    answers "working" when the work starts. The work plays the next lines, until
     return | throw                    which answer the outcome of `fenced`
-    rethrow                           ends the work with the error of the latest loss
+    rethrow [wrapped]                 ends the work with the error of the latest loss, or one that it has caused
     sql TEXT | read TEXT              `read` answers a number
     begin | commit                    in the driver's own way
     example NUMBER KEY JSON           runs that example of the page: compiled in, or from its text. In the retry
@@ -39,7 +42,7 @@ A player reads lines of fields with tabs between them, and answers each with one
     failed_rollback KEY               only mysql2: checks that a connection is closed after a failed rollback
     resetting_pool KEY                only mysql2: checks the idle timeout in a pool that resets its connections
 
-An outcome is "ok", "thrown", "lost", "lost after commit", "invalid FIELD", "fence REASON", or "error TEXT".
+An outcome is "ok", "thrown", "lost" (also for a wrapped LockLost), "invalid FIELD", "fence REASON", or "error TEXT".
 """
 import contextlib
 import hashlib
@@ -54,6 +57,7 @@ import behind_pgpool
 import cases
 import claim_cases
 import databases
+import loss_cases
 import pgbouncer
 import plans
 import round_trips
@@ -157,23 +161,14 @@ class Retry:
         number = retry_example(self.language)
         return self.player.ask("example", number, "a", json.dumps(plans.examples(self.language)[number]))
 
-    def enter_block(self):
-        self.expect("working", "block", "held", "account/7", "retried")
-
     def finish_loop(self, answer):
         self.assertEqual(answer, "working", "the loop does not repeat")
         while answer == "working":
             answer = self.player.ask("return")
         self.assertEqual(answer, "ok")
 
-    def enter_inner_block(self):
-        self.expect("working", "block", "inner", self.name + "/inner")
-
-    def lose_inner_lock(self):
-        self.lose("inner", self.name + "/inner")
-
     def test_the_retry_loop_of_the_page_pays_once_whenever_the_lock_is_lost(self):
-        for moment in range(3):  # before, during and after the transaction
+        for moment, outcome in enumerate(["ok", "lost", "lost"]):  # before, during and after the transaction
             self.database.reset()
             answer, steps = self.start_loop(), 0
             while answer == "working":
@@ -181,17 +176,21 @@ class Retry:
                     self.lose("held", "account/7")
                 answer, steps = self.player.ask("return"), steps + 1
             self.assertGreater(steps, moment)
-            self.assertEqual((answer, self.database.payments()), ("ok", [10]), moment)
+            self.assertEqual((answer, self.database.payments()), (outcome, [10]), moment)
 
-    def test_the_loop_of_the_page_repeats_after_unknown_and_after_committed(self):
-        for commit, steps in ("unknown", 0), ("committed", 2):
-            self.database.reset()
-            self.assertEqual([self.start_loop()] + [self.player.ask("return") for _ in range(steps)],
-                             ["working"] * (steps + 1))
-            self.lose("held", "account/7")
-            self.expect_loss(commit, "check", "held")
-            self.finish_loop(self.player.ask("rethrow"))
-            self.assert_payments(10)
+    def test_the_loop_of_the_page_repeats_a_failed_check_before_the_fence(self):
+        self.assertEqual(self.start_loop(), "working")
+        self.lose("held", "account/7")
+        self.expect_loss("unknown", "check", "held")
+        self.finish_loop(self.player.ask("rethrow"))
+        self.assert_payments(10)
+
+    def test_the_loop_of_the_page_raises_a_failed_check_after_the_commit(self):
+        self.assertEqual([self.start_loop(), self.player.ask("return"), self.player.ask("return")], ["working"] * 3)
+        self.lose("held", "account/7")
+        self.expect_loss("committed", "check", "held")
+        self.expect_loss("committed", "rethrow")
+        self.assert_payments(10)
 
     def test_the_loop_of_the_page_gives_up_if_each_attempt_fails(self):
         self.lose()
@@ -201,102 +200,15 @@ class Retry:
             answers.append(self.player.ask("rethrow"))
         self.assertEqual(answers, ["working"] * 5 + ["lost"])
 
-    def test_work_that_cannot_read_pays_once_if_it_repeats_only_after_not_committed(self):
-        self.enter_block()
-        self.lose("held", "account/7")
-        self.assertEqual(self.pay("held", 10), "lost")
-        self.expect_loss("not_committed", "rethrow")
-        self.enter_block()
-        self.assertEqual(self.pay("held", 10), "ok")
-        self.lose("held", "account/7")
-        self.expect("lost after commit", "return")
-        self.assert_payments(10)
-
     def test_a_loss_is_unknown_while_another_transaction_of_the_hold_is_open(self):
         self.enter()
         self.insert(10)
         self.lose()
-        self.expect_loss("unknown", "claim", "a", "")
-        self.expect_loss("unknown", "release", "a")
+        for command in ("claim", "a", ""), ("release", "a"):
+            self.expect_loss("unknown", *command)
+            self.expect(loss_cases.WITH_OPTION, "last_retry")
         self.expect("ok", "return")
         self.assert_payments(10)
-
-    def test_a_block_that_swallows_a_refusal_has_not_finished(self):
-        for refused in ("fenced", "held", ""), ("check", "held"):
-            self.enter_block()
-            self.assertEqual(self.pay("held", 1), "ok")
-            self.lose("held", "account/7")
-            self.expect("lost", *refused)
-            self.expect_loss("committed", "return")
-
-    def test_a_block_reports_its_payment_if_a_later_step_loses_its_own_lock(self):
-        self.enter_block()
-        self.assertEqual(self.pay("held", 10), "ok")
-        self.enter_inner_block()
-        self.lose_inner_lock()
-        self.expect_loss("not_committed", "fenced", "inner", "")
-        self.expect_loss("not_committed", "rethrow")
-        self.expect_loss("committed", "rethrow")
-        self.assert_payments(10)
-
-    def test_a_pause_that_loses_both_locks_reports_the_commit_of_the_outer_block(self):
-        self.expect("working", "block", "outer", self.name + "/outer")
-        self.assertEqual(self.pay("outer", 10), "ok")
-        self.enter_inner_block()
-        self.lose_inner_lock()
-        self.lose("outer", self.name + "/outer")
-        self.expect_loss("not_committed", "fenced", "inner", "")
-        self.expect_loss("not_committed", "rethrow")
-        self.expect_loss("committed", "rethrow")
-
-    def test_the_loop_does_not_take_the_commit_of_an_earlier_step_for_its_payment(self):
-        for is_outer_lost in False, True:
-            self.database.reset()
-            self.assertEqual(self.start_loop(), "working")
-            self.enter_inner_block()
-            self.assertEqual(self.pay("inner", 1), "ok")
-            self.lose_inner_lock()
-            if is_outer_lost:
-                self.lose("held", "account/7")
-            self.expect("lost after commit", "return")
-            self.finish_loop(self.player.ask("rethrow"))
-            self.assert_payments(1, 10)
-
-    def test_the_commit_of_an_inner_block_is_a_commit_of_the_outer_one(self):
-        self.enter_block()
-        self.enter_inner_block()
-        self.assertEqual(self.pay("inner", 1), "ok")
-        self.lose_inner_lock()
-        self.expect("lost after commit", "return")
-        self.expect_loss("committed", "rethrow")
-
-    def test_a_payment_that_only_an_inner_lock_has_fenced_is_unknown(self):
-        self.enter_block()
-        self.enter_inner_block()
-        self.assertEqual(self.pay("inner", 10), "ok")
-        self.expect("ok", "return")
-        self.lose("held", "account/7")
-        self.expect_loss("unknown", "check", "held")
-        self.expect_loss("unknown", "rethrow")
-        self.assert_payments(10)
-
-
-class Validity:
-    def test_a_block_that_was_told_that_its_lock_is_invalid_has_not_finished(self):
-        for payment, question in enumerate(plans.of(self.language).VALIDITY_QUESTIONS, start=1):
-            self.enter_block()
-            self.assertEqual(self.pay("held", payment), "ok")
-            self.lose("held", "account/7")
-            self.expect("0", question, "held")
-            self.expect_loss("committed", "return")
-
-    def test_a_block_that_was_always_told_that_its_lock_is_valid_has_finished(self):
-        self.enter_block()
-        for question in plans.of(self.language).VALIDITY_QUESTIONS:
-            self.expect("1", question, "held")
-        self.assertEqual(self.pay("held", 1), "ok")
-        self.lose("held", "account/7")
-        self.expect("lost after commit", "return")
 
 
 def retry_example(language):
@@ -309,7 +221,7 @@ def fenced_plan(language):
             bases = [cases.Cases, Habits, STORE_CASES[name]] + [cases.ConnectionCases] * is_connection
             bases += [session_cases.SessionCases] * (driver in ("sqlalchemy-session", "sqlalchemy-async"))
             if driver in plans.of(language).RETRYING:
-                bases += [Retry, Validity]
+                bases += [Retry]
             bases += [claim_cases.WriteLockCases] * (name == "sqlite")
             yield driver, name, bases, examples
 
@@ -327,6 +239,8 @@ def plain_plan(language):
     for driver, names in plans.of(language).PLAIN:
         for name in names:
             yield driver, name, [claim_cases.ClaimCases] + [Mysql2] * (driver == "mysql2/connection"), []
+    driver, (name, *_) = plans.of(language).PLAIN[0]
+    yield driver, name, [loss_cases.LossCases], []
 
 
 def trips_plan(language):

@@ -2,7 +2,6 @@
 
     DRIVERS     for fenced calls: the driver, its stores, whether it can tell of an open transaction, and its examples
     RETRYING    the drivers that play the page's retry loop
-    VALIDITY_QUESTIONS  the player's commands that ask whether a lock is valid without getting an error
     CLAIMING    for claims: the driver, its stores, and the examples that it plays on PostgreSQL
     PLAIN       for the claims that `make test-extra` plays: the driver and its stores
     ROUND_TRIPS for each driver and store: the round trips that a fenced call and a claim add. None: no such call

@@ -28,7 +28,6 @@ DRIVERS = [
     ("sqlite3-true", LITE, False, []), ("sqlite3-false", LITE, False, []),  # Connection.autocommit
 ]
 RETRYING = ["psycopg2", "pymysql", "sqlite3"]
-VALIDITY_QUESTIONS = ["is_valid", "has_time"]
 PLAIN = [("psycopg2-autocommit", PG), ("pymysql-autocommit", MY), ("sqlite3-autocommit", LITE)]
 CLAIMING = [
     ("psycopg2-autocommit", PG, []), ("pymysql-autocommit", MY, []), ("sqlite3-autocommit", LITE, []),
