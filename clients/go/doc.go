@@ -27,7 +27,7 @@
 //
 // # Errors and tests
 //
-// Test a result with errors.Is, for [ErrLockTimeout], [ErrLockLost], [ErrLostAfterCommit] or [ErrUnavailable]. The package
+// Test a result with errors.Is, for [ErrLockTimeout], [ErrLockLost] or [ErrUnavailable]. The package
 // [github.com/fencelock/fencelock/clients/go/fencelocktest] starts a node for your tests.
 //
 // All methods can be called from several goroutines.

@@ -106,7 +106,7 @@ func ExampleFenced() {
 		}
 		time.Sleep(time.Second << attempt)
 	}
-	if err != nil && !errors.Is(err, fencelock.ErrLostAfterCommit) {
+	if err != nil {
 		log.Print(err)
 	}
 }

@@ -106,7 +106,7 @@ func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Conte
 	if err := refuseNested(ctx, db); err != nil {
 		return err
 	}
-	f, err := newFence(lock, options)
+	f, err := newFence(ctx, lock, options)
 	if err != nil {
 		return err
 	}
@@ -147,10 +147,10 @@ func (f *fence) checkAndCommit(ctx context.Context, commit func() error) error {
 	if err := f.afterWork(ctx); err != nil {
 		return err
 	}
-	f.note(CommitUnknown)
+	f.note(mayHaveCommitted)
 	err := commit()
 	if err == nil {
-		f.note(Committed)
+		f.note(hasCommitted)
 	}
 	return err
 }

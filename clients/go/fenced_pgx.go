@@ -50,7 +50,7 @@ func FencedPgx[Tx PgxTx](ctx context.Context, db PgxDB[Tx], lock Grant, work fun
 	if hasPgxTransaction(db) {
 		return fenceError("IN_TRANSACTION", "a transaction is already open: end it first, or pass it to ClaimIn", nil)
 	}
-	f, err := newFence(lock, options)
+	f, err := newFence(ctx, lock, options)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,9 @@ type Options struct {
 
 	// The bearer token, or the path of a file with it. Default: FENCELOCK_CREDENTIAL, FENCELOCK_CREDENTIAL_FILE.
 	Credential, CredentialFile string
+
+	// The release of a valid strict lock, except a lease, does not wait for the cluster. Close does.
+	BackgroundRelease bool
 }
 
 // Endpoints joins a list for Options.Endpoints. NewClient refuses an empty list: it does not select the default.
@@ -48,15 +51,7 @@ type Client struct {
 }
 
 // NewClient checks the options. The first lock opens the connection.
-func NewClient(options Options) (*Client, error) { return newClient(options, false) }
-
-// NewClientWithBackgroundRelease is NewClient, but the release of a valid strict lock, except a lease, does not wait for the
-// cluster. Close does.
-func NewClientWithBackgroundRelease(options Options) (*Client, error) {
-	return newClient(options, true)
-}
-
-func newClient(options Options, backgroundRelease bool) (*Client, error) {
+func NewClient(options Options) (*Client, error) {
 	if options.TTL < 0 {
 		return nil, negativeArgument("TTL")
 	}
@@ -67,7 +62,7 @@ func newClient(options Options, backgroundRelease bool) (*Client, error) {
 	client := &Client{ttl: options.TTL}
 	client.noteState(backend.Idle)
 	var err error
-	if client.backend, err = newBackend(backend.Options(options), backgroundRelease, client.noteState); err != nil {
+	if client.backend, err = newBackend(backend.Options(options), client.noteState); err != nil {
 		return nil, publicError(err)
 	}
 	return client, nil

@@ -8,9 +8,8 @@ import (
 	"github.com/fencelock/fencelock/clients/go/internal/wire"
 )
 
-// ForceRelease takes a strict lock from its holder, whose token [Client.Describe] shows. It returns false and no error
-// if that token neither holds nor blocks the name. [Client.Inspect] shows a blocker's token. The caller needs the
-// access right "force".
+// ForceRelease takes a strict lock from its holder or blocker, whose token [Client.Describe] shows. It returns false
+// and no error if that token neither holds nor blocks the name. The caller needs the access right "force".
 //
 // The former holder may still be writing, and only a fence stops it. The holder is notified with the reason, unless it
 // has a lease. The request is sent once, so after *Unavailable or the end of ctx, the lock may or may not be released.

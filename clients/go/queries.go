@@ -14,6 +14,11 @@ type Holder struct {
 	HeldFor   time.Duration
 	LeaseLeft time.Duration // until a lease or block ends, or the session without a heartbeat; 0: unknown
 	Mode      string        // "exclusive", "shared" or "counted"
+	Value     string        // the text that the holder attached
+	Slot      int           // the number of its first permit, or NoSlot
+	Slots     []int         // the numbers of all its permits, set only by Describe
+	Kind      string        // "session" or "lease" for a holder, and "min_hold", "lock_delay" or "reserved" for a blocker
+	WaitsFor  string        // if Kind is "reserved", the name that the client is still waiting for
 }
 
 // Waiter waits for a lock.
@@ -26,6 +31,7 @@ type Waiter struct {
 // Description is the state of a name.
 type Description struct {
 	Holders       []Holder
+	Blockers      []Holder // clients that keep the lock unavailable without holding it (the oldest 100)
 	Waiters       []Waiter // the first 100 of WaiterCount
 	WaiterCount   int
 	Limit         int           // permits of a counted lock
@@ -40,62 +46,85 @@ type NameInfo struct {
 	Client           string // of the oldest holder, else of the oldest blocker
 	Token            uint64
 	HeldFor          time.Duration
+	Value, Kind      string // as in Holder
 }
 
-// Describe returns the holders and waiters of a name.
-func (c *Client) Describe(name string) (*Description, error) {
-	return c.DescribeContext(context.Background(), name)
+// QueryOption configures [Client.Describe] or [Client.Names]. [FastTier] creates one.
+type QueryOption func(*wire.Tier)
+
+// FastTier makes a query read the locks that were taken with [Fast], instead of the strict ones.
+func FastTier() QueryOption { return func(tier *wire.Tier) { *tier = wire.Fast } }
+
+// checkQuery returns the tier of a query, or says why it cannot start.
+func (c *Client) checkQuery(ctx context.Context, options []QueryOption) (wire.Tier, error) {
+	tier := wire.Strict
+	for _, option := range options {
+		if option == nil {
+			return tier, nilArgument("options")
+		}
+		option(&tier)
+	}
+	return tier, c.check(ctx)
 }
 
-// DescribeContext is Describe with a context.
-func (c *Client) DescribeContext(ctx context.Context, name string) (*Description, error) {
-	return c.describe(ctx, name, wire.Strict)
-}
-
-// DescribeFast returns the same for the fast tier.
-func (c *Client) DescribeFast(name string) (*Description, error) {
-	return c.DescribeFastContext(context.Background(), name)
-}
-
-// DescribeFastContext is DescribeFast with a context.
-func (c *Client) DescribeFastContext(ctx context.Context, name string) (*Description, error) {
-	return c.describe(ctx, name, wire.Fast)
-}
-
-func (c *Client) describe(ctx context.Context, name string, tier wire.Tier) (*Description, error) {
-	found, err := c.inspect(ctx, name, tier)
+// Describe returns the holders, blockers and waiters of a name.
+func (c *Client) Describe(ctx context.Context, name string, options ...QueryOption) (*Description, error) {
+	tier, err := c.checkQuery(ctx, options)
 	if err != nil {
 		return nil, err
 	}
-	return &found.Description, nil
+	found, err := c.backend.Describe(ctx, wire.DescribeRequest{Name: name, Tier: tier})
+	if err != nil {
+		return nil, callError(err)
+	}
+	d := &Description{WaiterCount: int(found.WaiterCount), Limit: int(found.Limit), LockDelayLeft: found.LockDelayLeft}
+	for _, h := range found.Holders {
+		holder := newHolder(h)
+		holder.Slots = slotsOf(wire.Part{Limit: found.Limit, Slot: h.Slot, Slots: h.Slots})
+		d.Holders = append(d.Holders, holder)
+	}
+	for _, b := range found.Blocks {
+		blocker := newBlocker(b)
+		blocker.Slots = slotsOf(wire.Part{Limit: found.Limit, Slot: b.Slot, Slots: b.Slots})
+		d.Blockers = append(d.Blockers, blocker)
+	}
+	for _, w := range found.Waiters {
+		d.Waiters = append(d.Waiters, Waiter{w.Client, w.WaitingFor, w.Mode.String()})
+	}
+	return d, nil
 }
 
 // Names returns all names in use that begin with prefix.
-func (c *Client) Names(prefix string) ([]NameInfo, error) {
-	return c.NamesContext(context.Background(), prefix)
-}
-
-// NamesContext is Names with a context.
-func (c *Client) NamesContext(ctx context.Context, prefix string) ([]NameInfo, error) {
-	return c.names(ctx, prefix, wire.Strict)
-}
-
-// FastNames returns the same for the fast tier.
-func (c *Client) FastNames(prefix string) ([]NameInfo, error) {
-	return c.FastNamesContext(context.Background(), prefix)
-}
-
-// FastNamesContext is FastNames with a context.
-func (c *Client) FastNamesContext(ctx context.Context, prefix string) ([]NameInfo, error) {
-	return c.names(ctx, prefix, wire.Fast)
-}
-
-func (c *Client) names(ctx context.Context, prefix string, tier wire.Tier) (names []NameInfo, _ error) {
-	found, err := c.inspectNames(ctx, prefix, tier)
-	for _, details := range found {
-		names = append(names, details.NameInfo)
+func (c *Client) Names(ctx context.Context, prefix string, options ...QueryOption) (names []NameInfo, _ error) {
+	tier, err := c.checkQuery(ctx, options)
+	if err != nil {
+		return nil, err
 	}
-	return names, err
+	items, err := c.backend.List(ctx, wire.ListRequest{Prefix: prefix, Tier: tier})
+	for _, i := range items {
+		h := newHolder(wire.Holder{Client: i.Client, Token: i.Token, FastToken: i.FastToken, Mode: i.Mode, IsLease: i.LeaseLeft != 0})
+		if i.Holders == 0 && i.Block != nil {
+			h = newBlocker(*i.Block)
+		}
+		names = append(names, NameInfo{i.Name, h.Mode, int(i.Holders), int(i.Waiters), h.Client, h.Token, i.HeldFor, i.Value, h.Kind})
+	}
+	return names, callError(err)
+}
+
+func newHolder(h wire.Holder) Holder {
+	holder := Holder{Client: h.Client, Token: wire.Token(h.Token, h.FastToken), HeldFor: h.HeldFor, LeaseLeft: h.LeaseLeft,
+		Mode: h.Mode.String(), Value: h.Value, Slot: slotOf(h.Slot), Kind: "session"}
+	if h.IsLease {
+		holder.Kind = "lease"
+	}
+	return holder
+}
+
+var blockKinds = map[wire.BlockKind]string{wire.MinHold: "min_hold", wire.LockDelay: "lock_delay", wire.Reserved: "reserved"}
+
+func newBlocker(b wire.Block) Holder {
+	return Holder{Client: b.Client, Token: b.Token, LeaseLeft: b.Left, Mode: b.Mode.String(), Slot: slotOf(b.Slot),
+		Kind: blockKinds[b.Kind], WaitsFor: b.WaitsFor}
 }
 
 // Hold is a current or past hold of a name.

@@ -19,7 +19,7 @@ var tracer = otel.Tracer("shop")
 // Never use it as a liveness or startup probe, because a restart cannot repair the cluster.
 func fencelockHealth(client *fencelock.Client) http.HandlerFunc {
 	return func(response http.ResponseWriter, request *http.Request) {
-		if _, err := client.DescribeContext(request.Context(), "health"); err != nil {
+		if _, err := client.Describe(request.Context(), "health"); err != nil {
 			log.Print("cannot use Fencelock: ", err)
 			http.Error(response, "DOWN", http.StatusServiceUnavailable)
 		}

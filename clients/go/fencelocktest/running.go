@@ -100,7 +100,7 @@ func (r *running) close() {
 
 // tokens returns the tokens of the name's holders, minimum holds and lock delays.
 func (r *running) tokens(name string) (map[uint64]bool, error) {
-	found, err := r.client.Inspect(context.Background(), name)
+	found, err := r.client.Describe(context.Background(), name)
 	if err != nil {
 		return nil, err
 	}

@@ -70,10 +70,10 @@ func errorFields(err error) fields {
 	switch e := err.(type) {
 	case *fencelock.LockTimeout:
 		if e.Holder != nil {
-			f["holder"], f["holder_token"], f["holder_value"] = e.Holder.Client, e.Holder.Token, e.Details().Value
+			f["holder"], f["holder_token"], f["holder_value"] = e.Holder.Client, e.Holder.Token, e.Holder.Value
 		}
 	case *fencelock.LockLost:
-		f["cause"], f["by"], f["reason"] = e.Loss().Cause, e.Loss().By, e.Loss().Reason
+		f["cause"], f["by"], f["reason"] = e.Loss.Cause, e.Loss.By, e.Loss.Reason
 	case *fencelock.InvalidArgument:
 		f["field"] = e.Field
 	case *fencelock.Failure:
@@ -86,14 +86,11 @@ func errorFields(err error) fields {
 }
 
 func (c *command) newClient() error {
-	newClient := fencelock.NewClient
-	if c.number("background_release") != 0 {
-		newClient = fencelock.NewClientWithBackgroundRelease
-	}
-	client, err := newClient(fencelock.Options{Endpoints: c.text["endpoints"], Name: c.text["name"],
+	client, err := fencelock.NewClient(fencelock.Options{Endpoints: c.text["endpoints"], Name: c.text["name"],
 		TTL: c.time("ttl"), LockDelay: c.time("lock_delay"), Timeout: c.time("timeout"),
 		CA: c.text["ca"], Cert: c.text["cert"], Key: c.text["key"], ServerName: c.text["server_name"],
-		Credential: c.text["credential"], CredentialFile: c.text["credential_file"]})
+		Credential: c.text["credential"], CredentialFile: c.text["credential_file"],
+		BackgroundRelease: c.flag("background_release")})
 	if err != nil {
 		return err
 	}
@@ -167,51 +164,19 @@ func choose[T any](condition bool, yes, no T) T {
 	return no
 }
 
-func (c *command) inspect(client *fencelock.Client) (*fencelock.Inspection, error) {
-	if !c.flag("fast") {
-		return client.Inspect(context.Background(), c.text["name"])
-	}
-	d, err := client.DescribeFast(c.text["name"])
-	if err != nil {
-		return nil, err
-	}
-	found := &fencelock.Inspection{Description: *d}
-	for _, h := range d.Holders {
-		found.Holders = append(found.Holders, fencelock.HolderDetails{Holder: h})
-	}
-	return found, nil
-}
-
-func (c *command) inspectNames(client *fencelock.Client) (found []fencelock.NameDetails, _ error) {
-	if !c.flag("fast") {
-		return client.InspectNames(context.Background(), c.text["prefix"])
-	}
-	names, err := client.FastNames(c.text["prefix"])
-	for _, n := range names {
-		found = append(found, fencelock.NameDetails{NameInfo: n})
-	}
-	return found, err
+func (c *command) tier() []fencelock.QueryOption {
+	return choose(c.flag("fast"), []fencelock.QueryOption{fencelock.FastTier()}, nil)
 }
 
 func (c *command) describe(client *fencelock.Client) (fields, error) {
-	d, err := c.inspect(client)
+	d, err := client.Describe(context.Background(), c.text["name"], c.tier()...)
 	if err != nil {
 		return nil, err
-	}
-	byFirstSlot := map[int][]int{}
-	if d.Limit != 0 {
-		found, err := client.InspectSlots(context.Background(), c.text["name"])
-		if err != nil {
-			return nil, err
-		}
-		for h, slots := range found {
-			byFirstSlot[h.Slot] = slots
-		}
 	}
 	for i, h := range append(d.Holders, d.Blockers...) {
 		c.say(choose(i < len(d.Holders), "holder", "blocker"), fields{"client": h.Client, "token": h.Token, "mode": h.Mode,
 			"held_for": h.HeldFor, "lease_left": h.LeaseLeft, "value": h.Value, "slot": h.Slot, "kind": h.Kind,
-			"waits_for": h.WaitsFor, "slots": spaced(byFirstSlot[h.Slot])})
+			"waits_for": h.WaitsFor, "slots": spaced(h.Slots)})
 	}
 	for _, w := range d.Waiters {
 		c.say("waiter", fields{"client": w.Client, "mode": w.Mode, "waiting_for": w.WaitingFor})
@@ -220,7 +185,7 @@ func (c *command) describe(client *fencelock.Client) (fields, error) {
 }
 
 func (c *command) names(client *fencelock.Client) (fields, error) {
-	names, err := c.inspectNames(client)
+	names, err := client.Names(context.Background(), c.text["prefix"], c.tier()...)
 	for _, n := range names {
 		c.say("name", fields{"name": n.Name, "mode": n.Mode, "holders": n.Holders, "waiters": n.Waiters,
 			"client": n.Client, "token": n.Token, "held_for": n.HeldFor, "value": n.Value, "kind": n.Kind})

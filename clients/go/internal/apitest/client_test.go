@@ -65,7 +65,7 @@ func waitFor(t *testing.T, what string, condition func() bool) {
 
 func waitForWaiter(t *testing.T, client *fencelock.Client, name string) {
 	waitFor(t, "a waiter", func() bool {
-		found, err := client.Describe(name)
+		found, err := client.Describe(context.Background(), name)
 		return err == nil && found.WaiterCount > 0
 	})
 }
@@ -129,7 +129,7 @@ type endsAtGrant struct {
 }
 
 func (c endsAtGrant) Err() error {
-	if found, err := c.observer.Describe(c.name); err == nil && len(found.Holders) > 0 {
+	if found, err := c.observer.Describe(context.Background(), c.name); err == nil && len(found.Holders) > 0 {
 		return context.Canceled
 	}
 	return nil
@@ -173,7 +173,7 @@ func TestCloseCancelsTheWorkAndEndsLead(t *testing.T) {
 	})
 	acquire(t, other, "closing", fencelock.Wait(30*time.Second))
 	var lost *fencelock.LockLost
-	if !errors.As(err, &lost) || lost.Loss().Cause != fencelock.LostClientClosed || lost.Work != context.Canceled {
+	if !errors.As(err, &lost) || lost.Loss.Cause != fencelock.LostClientClosed || lost.Work != context.Canceled {
 		t.Fatal(err)
 	}
 	if err := manual.Release(); err != nil {
@@ -220,7 +220,7 @@ func TestTheEndOfALeaseCancelsTheWorkOfAClosedClient(t *testing.T) {
 		<-ctx.Done()
 		return nil
 	}, fencelock.Lease(8*time.Second), fencelock.NewestOnly())
-	if lost, ok := err.(*fencelock.LockLost); !ok || lost.Loss().Cause != fencelock.LostLeaseEnded {
+	if lost, ok := err.(*fencelock.LockLost); !ok || lost.Loss.Cause != fencelock.LostLeaseEnded {
 		t.Fatal(err)
 	}
 }
@@ -241,7 +241,7 @@ func TestASettingThatDisablesHTTP2IsNamed(t *testing.T) {
 	t.Setenv("GODEBUG", "http2client=0")
 	client := connect(t, fencelock.Options{Timeout: 500 * time.Millisecond})
 	waitFor(t, "an error that names it", func() bool {
-		_, err := client.Describe(t.Name())
+		_, err := client.Describe(context.Background(), t.Name())
 		return err != nil && strings.Contains(err.Error(), "GODEBUG")
 	})
 }
@@ -355,7 +355,7 @@ func TestQueriesNeedNoThreadsAndEndWithTheirContext(t *testing.T) {
 		all.Add(1)
 		go func() {
 			defer all.Done()
-			if _, err := client.DescribeContext(ctx, "a"); err != context.DeadlineExceeded {
+			if _, err := client.Describe(ctx, "a"); err != context.DeadlineExceeded {
 				t.Error(err)
 			}
 		}()

@@ -24,7 +24,7 @@ func TestALossIsACancellationOnlyIfTheCallerHasCancelled(t *testing.T) {
 			return failure
 		})
 		lost := err.(*fencelock.LockLost)
-		for _, err := range []error{lost, lost.WithLoss(lost.Loss()), lost.WithCommit(fencelock.Committed)} {
+		for _, err := range []error{lost, lost.WithCommit(fencelock.Committed)} {
 			if errors.Is(err, context.Canceled) != callerCancels {
 				t.Errorf("the caller has cancelled: %t, but errors.Is says the opposite of: %v", callerCancels, err)
 			}
@@ -71,10 +71,9 @@ func TestEachErrorMatchesOnlyItsOwnValue(t *testing.T) {
 	client := connect(t, fencelock.Options{})
 	acquire(t, client, t.Name())
 	all := map[error]error{
-		fencelock.ErrLockTimeout:     errorOf(client.Acquire(context.Background(), t.Name(), fencelock.Wait(0))),
-		fencelock.ErrLockLost:        &fencelock.LockLost{Work: &fencelock.LostAfterCommit{}},
-		fencelock.ErrLostAfterCommit: &fencelock.LostAfterCommit{},
-		fencelock.ErrUnavailable:     &fencelock.Unavailable{},
+		fencelock.ErrLockTimeout: errorOf(client.Acquire(context.Background(), t.Name(), fencelock.Wait(0))),
+		fencelock.ErrLockLost:    &fencelock.LockLost{},
+		fencelock.ErrUnavailable: &fencelock.Unavailable{},
 	}
 	for own, err := range all {
 		for value := range all {

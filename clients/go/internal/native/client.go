@@ -42,7 +42,7 @@ var states = map[C.int]backend.State{C.FL_CLIENT_IDLE: backend.Idle, C.FL_CLIENT
 	C.FL_CLIENT_DISCONNECTED: backend.Disconnected, C.FL_CLIENT_CLOSED: backend.Closed}
 
 // New creates a libfencelock client, which starts its threads. onState must not block.
-func New(o backend.Options, backgroundRelease bool, onState func(backend.State)) (backend.Client, error) {
+func New(o backend.Options, onState func(backend.State)) (backend.Client, error) {
 	var m memory
 	defer m.free()
 	c := &client{onState: onState, cancels: make(chan struct{}, cancelsMax)}
@@ -57,7 +57,7 @@ func New(o backend.Options, backgroundRelease bool, onState func(backend.State))
 		credential_file:    m.option(o.CredentialFile),
 		on_state:           callback(C.fencelockState),
 		ctx:                c.life.key,
-		background_release: C.bool(backgroundRelease),
+		background_release: C.bool(o.BackgroundRelease),
 	}, C.struct_fl_client_tls{
 		ca: m.option(o.CA), cert: m.option(o.Cert), key: m.option(o.Key), server_name: m.option(o.ServerName),
 	}, &c.handle, &info)

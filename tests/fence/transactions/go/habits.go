@@ -10,7 +10,7 @@ import (
 )
 
 func habits(ctx context.Context, lock fencelock.Grant) error {
-	if err := contextHabits(ctx, lock); err != nil || store == "sqlite" {
+	if err := errors.Join(contextHabits(ctx, lock), interruptedTransaction(ctx)); err != nil || store == "sqlite" {
 		return err
 	}
 	return endedConnection(ctx, lock)
@@ -52,6 +52,27 @@ func contextHabits(ctx context.Context, lock fencelock.Grant) error {
 		_, err := tx.read(query) // no row is an error
 		return err
 	}, fencelock.Isolation(sql.LevelSerializable))
+}
+
+// interruptedTransaction: a loss that cancels a transaction is retryable, whatever the driver calls that.
+func interruptedTransaction(ctx context.Context) error {
+	for _, writesAgain := range []bool{false, true} {
+		err := clients["a"].WithLock(ctx, "interrupted", func(ctx context.Context, lock *fencelock.Lock) error {
+			return current.fenced(ctx, lock, func(ctx context.Context, tx handle) error {
+				if _, err := clients["a"].ForceRelease(context.Background(), lock.Name(), lock.Token(), "test"); err != nil {
+					return err
+				}
+				if <-ctx.Done(); writesAgain {
+					return tx.execute("INSERT INTO payment VALUES (1)")
+				}
+				return nil
+			})
+		})
+		if lost, ok := err.(*fencelock.LockLost); !ok || lost.Commit() != fencelock.NotCommitted || !fencelock.IsRetryable(err) {
+			return fmt.Errorf("an interrupted transaction: %v", err)
+		}
+	}
+	return nil
 }
 
 // endedConnection: the driver does not reconnect inside a transaction, and its errors are retryable.

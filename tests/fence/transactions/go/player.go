@@ -3,11 +3,13 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -29,6 +31,7 @@ var (
 	errThrown = errors.New("of the work")
 	clients   = map[string]*fencelock.Client{}
 	locks     = map[string]fencelock.Grant{}
+	contexts  = map[string]context.Context{} // of the blocks, by the key of their lock
 	modes     = map[string][]fencelock.LockOption{
 		"shared": {fencelock.Shared()}, "counted": {fencelock.Permits(2)}, "fast": {fencelock.Fast()},
 		"several": {fencelock.Permits(4), fencelock.Take(2)}, "lease": {fencelock.Lease(10 * time.Minute)},
@@ -45,6 +48,8 @@ func serve(ctx context.Context, tx handle) error {
 			return errThrown
 		} else if input.Text() == "rethrow" {
 			return latestLoss
+		} else if input.Text() == "rethrow\twrapped" {
+			return fmt.Errorf("the application has failed: %w", latestLoss)
 		}
 		fields := strings.Split(input.Text(), "\t")
 		fmt.Println(outcome(play(ctx, tx, fields[0], fields[1:])))
@@ -53,15 +58,13 @@ func serve(ctx context.Context, tx handle) error {
 }
 
 func outcome(answer string, err error) string {
+	if errors.Is(err, fencelock.ErrLockLost) {
+		latestLoss = err
+		return "lost"
+	}
 	switch failure := err.(type) {
 	case nil:
 		return answer
-	case *fencelock.LockLost:
-		latestLoss = failure
-		return "lost"
-	case *fencelock.LostAfterCommit:
-		latestLoss = failure
-		return "lost after commit"
 	case *fencelock.InvalidArgument:
 		return "invalid " + failure.Field
 	case *fencelock.FenceError:
@@ -77,6 +80,13 @@ func outcome(answer string, err error) string {
 	return fmt.Sprintf("error %q", err)
 }
 
+func digit(isTrue bool) string {
+	if isTrue {
+		return "1"
+	}
+	return "0"
+}
+
 func play(ctx context.Context, tx handle, command string, fields []string) (answer string, err error) {
 	answer = "ok"
 	if tx == nil {
@@ -89,12 +99,13 @@ func play(ctx context.Context, tx handle, command string, fields []string) (answ
 	case "lock":
 		return acquire(ctx, fields[0], fields[1], fields[2])
 	case "block":
-		err = clients["a"].WithLock(ctx, fields[1], func(_ context.Context, lock *fencelock.Lock) error {
-			locks[fields[0]] = lock
-			return notify()
+		err = clients["a"].WithLock(ctx, fields[1], func(ctx context.Context, lock *fencelock.Lock) error {
+			locks[fields[0]], contexts[fields[0]] = lock, ctx
+			return notify(ctx)
 		})
 	case "check":
-		err = locks[fields[0]].(*fencelock.Lock).Check(0)
+		need, _ := strconv.Atoi(append(fields, "")[1])
+		err = locks[fields[0]].(*fencelock.Lock).Check(time.Duration(need) * time.Millisecond)
 	case "grant":
 		token, _ := strconv.ParseUint(fields[2], 10, 64)
 		locks[fields[0]] = grant{fields[1], token}
@@ -104,20 +115,25 @@ func play(ctx context.Context, tx handle, command string, fields []string) (answ
 		answer = fmt.Sprint(locks[fields[0]].Token())
 	case "await_loss":
 		<-locks[fields[0]].(*fencelock.Lock).Lost()
-		if ctx.Done() != nil { // the work is cancelled next
-			<-ctx.Done()
-		}
-	case "has_time":
-		answer = "0"
-		if locks[fields[0]].(*fencelock.Lock).Remaining() > 0 {
-			answer = "1"
-		}
+	case "await_signal":
+		derived, cancel := context.WithCancel(contexts[fields[0]])
+		defer cancel()
+		<-derived.Done()
+	case "log":
+		lock, ctx := locks[fields[0]].(*fencelock.Lock), cmp.Or(contexts[fields[0]], ctx)
+		fmt.Fprintln(io.Discard, lock.Token(), lock.Name(), lock.Members(), lock.Remaining(), lock.Check(0), lock.Lost(), ctx,
+			ctx.Err(), context.Cause(ctx), lock)
+	case "is_valid":
+		answer = digit(locks[fields[0]].(*fencelock.Lock).Remaining() > 0)
 	case "last_refusal":
 		answer = latestRefusal
 	case "last_loss":
 		answer = latestLoss.Error()
 	case "last_commit":
-		answer = string(latestLoss.(*fencelock.LockLost).Commit())
+		lost, _ := errors.AsType[*fencelock.LockLost](latestLoss)
+		answer = string(lost.Commit())
+	case "last_retry":
+		answer = digit(fencelock.IsRetryable(latestLoss)) + digit(fencelock.IsRetryableAfterCommit(latestLoss))
 	case "fenced":
 		lock, options := fenceOf(fields[0], append(fields, "")[2])
 		err = current.fenced(ctx, lock, work, append(options, fencelock.Resource(fields[1]))...)
@@ -187,16 +203,17 @@ func work(ctx context.Context, tx handle) error {
 	return serve(ctx, tx)
 }
 
-// payInSteps lets the test act before, inside and after the transaction.
+// payInSteps lets the test act before, inside and after the transaction, which a loss does not cancel here, as in
+// the other languages. interruptedTransaction has that case.
 func payInSteps(ctx context.Context, lock *fencelock.Lock) error {
 	locks["held"] = lock
-	if err := notify(); err != nil {
+	if err := notify(ctx); err != nil {
 		return err
 	}
-	if err := current.fenced(ctx, lock, debit); err != nil {
+	if err := current.fenced(context.WithoutCancel(ctx), lock, debit); err != nil {
 		return err
 	}
-	return notify()
+	return notify(ctx)
 }
 
 func debit(ctx context.Context, tx handle) error {
@@ -209,7 +226,8 @@ func debit(ctx context.Context, tx handle) error {
 	return work(ctx, tx)
 }
 
-func notify() error { return work(context.Background(), nil) }
+// notify plays commands inside a block. The loss does not cancel them, so that a transaction can outlast its lock.
+func notify(ctx context.Context) error { return work(context.WithoutCancel(ctx), nil) }
 
 func pay(ctx context.Context, tx *sql.Tx) error {
 	_, err := tx.ExecContext(ctx, "UPDATE invoice SET paid = true; INSERT INTO payment VALUES (1)")

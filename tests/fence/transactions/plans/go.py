@@ -20,4 +20,3 @@ if os.environ.get("GO_FRAMEWORKS"):  # the player of tests/frameworks/go
         ("pgx-stdlib", "postgresql"): (3, 2), ("sqlx", "postgresql"): (None, 2), ("sqlx", "mysql"): (None, 1),
         ("gorm", "postgresql"): (None, 2), ("gorm", "mysql"): (None, 1), ("gorm-prepared", "postgresql"): (None, 2),
     }
-VALIDITY_QUESTIONS = ["has_time"]

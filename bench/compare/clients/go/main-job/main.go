@@ -89,7 +89,9 @@ func must[T any](result T, err error) T {
 
 func main() {
 	options := fencelock.Options{Endpoints: os.Args[1]}
-	client, backgroundClient := must(fencelock.NewClient(options)), must(fencelock.NewClientWithBackgroundRelease(options))
+	client := must(fencelock.NewClient(options))
+	options.BackgroundRelease = true
+	backgroundClient := must(fencelock.NewClient(options))
 	etcdClient := must(etcd.NewFromURL(os.Args[2]))
 	lease := must(etcdClient.Grant(ctx, leaseSeconds)).ID
 	connections := map[string]connection{}

@@ -310,11 +310,8 @@ type clientOptions struct {
 }
 
 func newPlay(prefix string, options *clientOptions) *play {
-	newClient := fencelock.NewClient
-	if options.BackgroundRelease {
-		newClient = fencelock.NewClientWithBackgroundRelease
-	}
-	client, err := newClient(fencelock.Options{Endpoints: os.Args[1], Name: prefix, TTL: options.TTL * ms, Timeout: options.Timeout * ms})
+	client, err := fencelock.NewClient(fencelock.Options{Endpoints: os.Args[1], Name: prefix, TTL: options.TTL * ms, Timeout: options.Timeout * ms,
+		BackgroundRelease: options.BackgroundRelease})
 	if err != nil {
 		panic(err)
 	}
