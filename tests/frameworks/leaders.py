@@ -440,8 +440,8 @@ FLAGGED_STEP = "try { schedule(lock.token()); } finally { Thread.currentThread()
 
 class Java(StandAlone, unittest.TestCase):
     section, without_shutdown, exit_code = ("Java", "java", GUIDE), {"client::close": "() -> {}"}, 143
-    without_check = {"lock.isValid(Duration.ZERO)": "true"}
-    long_pause, without_pause = {"sleep(1000)": "sleep(600000)"}, {"if (lock.isValid(Duration.ZERO)": "if (false"}
+    without_check = {"lock.isValid()": "true"}
+    long_pause, without_pause = {"sleep(1000)": "sleep(600000)"}, {"if (lock.isValid()": "if (false"}
 
     def command(self, code):
         code = replaced(code, {"ClientOptions()": "ClientOptions().timeout(java.time.Duration.ofSeconds(10))"})

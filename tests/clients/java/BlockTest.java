@@ -1,5 +1,6 @@
 import static java.time.Duration.ZERO;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.fail;
@@ -128,6 +129,7 @@ public class BlockTest {
             assertThrows(InvalidArgument.class, () -> client.acquire(name, ZERO).callAndClose(lock -> result));
             assertStaysHeld(name);
         }
+        assertFalse(stage.isDone() || task.isDone());
         task.run();
         for (Object result : results)
             assertSame(result, client.acquire(result.getClass().getSimpleName(), Client.FOREVER).callAndClose(lock -> result));

@@ -76,7 +76,7 @@ public class ClientTest {
             assertTrue(assertThrows(LockLost.class, () -> lock.check(Duration.ofHours(1))).getMessage().contains("1 h are needed"));
             takeAway("taken", lock.token());
             assertTrue(causes.take().contains("ops: test"));
-            assertFalse(lock.isValid(NO_WAIT));
+            assertFalse(lock.isValid());
             assertTrue(assertThrows(LockLost.class, () -> lock.check(NO_WAIT)).getMessage().contains("operator"));
             assertThrows(LockLost.class, lock::close);
             lock.close(); // a second time does nothing
@@ -107,7 +107,7 @@ public class ClientTest {
             waitFor(() -> other.describe("closing").waiterCount() == 2);
             client.close();
             outcome.get();
-            assertFalse(lock.isValid(NO_WAIT));
+            assertFalse(lock.isValid());
             lock.close();
             assertFalse(election.isLeader(NO_WAIT));
             election.close();

@@ -146,12 +146,12 @@ public class Interpreter extends Thread {
         Duration wait = time("wait").orElse(Duration.ZERO);
         Lock lock = keep(text("names").isEmpty() ? client.acquire(name, wait, options) : client.acquireSet(set(), wait, options));
         for (Member each : lock.members())
-            say("member", "name", each.name(), "mode", each.mode(), "slot", each.slot(), "slots", spaced(lock.slots(each.name())));
+            say("member", "name", each.name(), "mode", each.mode(), "slot", each.slot(), "slots", spaced(each.slots()));
         answer("name", lock.name(), "token", lock.token(), "fast_token", lock.fastToken(), "slot", lock.slot(),
             "slots", spaced(lock.slots()), "lease_id", lock.leaseId());
     }
 
-    static String spaced(List<Integer> numbers) {
+    static String spaced(List<?> numbers) {
         return String.join(" ", numbers.stream().map(String::valueOf).toList());
     }
 
@@ -165,25 +165,17 @@ public class Interpreter extends Thread {
     }
 
     void describe(Client client, String name) throws Exception {
-        Description found = flag("fast") ? client.describeFast(name) : client.describe(name);
-        if (flag("fast")) {
-            sayEach("holder", found.holders());
-        } else {
-            Inspection details = client.inspect(name);
-            var byFirstSlot = new HashMap<Integer, String>();
-            if (details.permits() != 0)
-                client.inspectSlots(name).forEach((each, slots) -> byFirstSlot.put(each.slot(), spaced(slots)));
-            for (HolderDetails each : details.holders())
-                sayRecord("holder", each, "slots", byFirstSlot.get(each.slot()));
-            for (HolderDetails each : details.blockers())
-                sayRecord("blocker", each, "slots", byFirstSlot.get(each.slot()));
-        }
+        Description found = flag("fast") ? client.describe(name, Tier.FAST) : client.describe(name);
+        for (Holder each : found.holders())
+            sayRecord("holder", each, "slot", each.slot());
+        for (Holder each : found.blockers())
+            sayRecord("blocker", each, "slot", each.slot());
         sayEach("waiter", found.waiters());
         answer("waiter_count", found.waiterCount(), "limit", found.permits(), "lock_delay_left", found.lockDelayLeft());
     }
 
     void names(Client client, String prefix) throws Exception {
-        sayEach("name", (flag("fast") ? client.fastNames(prefix) : client.inspectNames(prefix)).toList());
+        sayEach("name", (flag("fast") ? client.names(prefix, Tier.FAST) : client.names(prefix)).toList());
     }
 
     void history(Client client, String name) throws Exception {
@@ -254,7 +246,7 @@ public class Interpreter extends Thread {
         Optional<Holder> holder = e instanceof LockTimeout timeout ? timeout.holder() : Optional.empty();
         say(word, "type", e instanceof InterruptedException ? "Cancelled" : type, "message", e.getMessage(),
             "holder", holder.map(Holder::client).orElse(""), "holder_token", holder.map(Holder::token).orElse(0L),
-            "holder_value", holder.flatMap(known -> ((LockTimeout) e).details()).map(HolderDetails::value).orElse(""),
+            "holder_value", holder.map(Holder::value).orElse(""),
             "cause", e instanceof LockLost lost ? lost.loss().map(Loss::cause).orElse(null) : null,
             "retry_after", e instanceof FencelockException failure ? failure.retryAfter().toMillis() : 0,
             "field", e instanceof InvalidArgument invalid ? invalid.field() : null);
@@ -285,6 +277,8 @@ public class Interpreter extends Thread {
     static Object format(Object value) {
         if (value instanceof Duration time)
             return time.toMillis();
+        if (value instanceof List<?> items)
+            return spaced(items);
         if (value instanceof Boolean flag)
             return flag ? 1 : 0;
         if (value instanceof Enum<?> constant)

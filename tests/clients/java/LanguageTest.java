@@ -101,9 +101,10 @@ public class LanguageTest {
     }
 
     @Test
-    public void wrongSetsAndLeasesAreNamed() {
+    public void wrongSetsTiersAndLeasesAreNamed() {
         Map.<String, Executable>of(
             "names", () -> client.acquireAll(Arrays.asList("a", null), ZERO),
+            "tier", () -> client.names("a", null),
             "name", () -> Member.shared("a\0b"),
             "value", () -> new LockOptions().value("a\0b"),
             "leaseId", () -> new LockOptions().leaseId(null),
@@ -144,11 +145,10 @@ public class LanguageTest {
 
     @Test
     public void anUnknownDetailOfAnErrorIsEmpty() throws Exception {
-        assertTrue(copy(new LostAfterCommit("done", null)).loss().isEmpty());
         assertTrue(copy(new LockLost("lost")).loss().isEmpty());
         assertTrue(copy(new LockTimeout("busy")).holder().isEmpty());
-        assertTrue(new LockTimeout("busy", new Holder("", 0, ZERO, ZERO, Mode.EXCLUSIVE)).holder().isEmpty());
-        assertTrue(copy(new LockTimeout("busy")).details().isEmpty());
+        var nobody = new Holder("", 0, ZERO, ZERO, Mode.EXCLUSIVE, "", List.of(), Holder.Kind.SESSION, "");
+        assertTrue(new LockTimeout("busy", nobody).holder().isEmpty());
     }
 
     static String statementsOf(Fence fence) {
@@ -168,33 +168,12 @@ public class LanguageTest {
     }
 
     @Test
-    public void workThatStopsForLackOfTimeHasNotFinished() throws Exception {
-        Duration day = Duration.ofDays(1);
-        Lock lock = client.acquire("margin", ZERO);
-        assertEquals(List.of(false, true), List.of(lock.isValid(day), lock.isValid(ZERO)));
-        assertTrue(assertThrows(LockLost.class, lock::close).getMessage().contains("may have stopped early"));
-        assertThrows(LockLost.class, () -> client.acquire("margin", ZERO).runAndClose(held -> held.isValid(day)));
-        assertEquals(List.of(), client.describe("margin").holders());
-    }
-
-    @Test
-    public void workMayFindEnoughTimeLaterOrUseUpItsLease() throws Exception {
-        Duration day = Duration.ofDays(1);
-        try (Lock lock = client.acquire("later", ZERO)) {
-            assertEquals(List.of(false, true), List.of(lock.isValid(day), lock.isValid(Duration.ofMillis(1))));
-        }
-        try (Lock lease = client.acquire("used up", ZERO, new LockOptions().lease(Duration.ofHours(1)))) {
-            assertFalse(lease.isValid(day));
-        }
-    }
-
-    @Test
     public void aLossDoesNotHideTheErrorOfTheWork() {
         var own = assertThrows(ArithmeticException.class, () -> {
             try (Lock lock = client.acquire("failing", ZERO)) {
                 node.lose("failing");
                 ClientTest.waitFor(() -> lock.loss().isPresent());
-                assertFalse(lock.isValid(Duration.ofSeconds(-1)));
+                assertFalse(lock.isValid());
                 throw new ArithmeticException();
             }
         });
@@ -286,7 +265,7 @@ public class LanguageTest {
             assertTrue(Fence.isRetryable(new RuntimeException(error)), error.toString());
         var cycle = new RuntimeException();
         cycle.initCause(new RuntimeException(cycle));
-        for (Exception error : List.of(new LostAfterCommit("done", null), new LockTimeout("busy"), new SQLException(), cycle,
+        for (Exception error : List.of(new LockTimeout("busy"), new SQLException(), cycle,
             new FenceException("NO_KIT", "", null), new SQLException("guard", "FL003"), new SQLException("unique", "23505")))
             assertFalse(Fence.isRetryable(error), error.toString());
     }

@@ -46,16 +46,6 @@ public class LeadTest {
     }
 
     @Test
-    public void aLackOfTimeExcusesNoError() {
-        var terms = new AtomicInteger();
-        assertThrows(SQLException.class, () -> client.lead("short", lock -> {
-            assertEquals(1, terms.incrementAndGet());
-            if (!lock.isValid(Duration.ofDays(1)))
-                throw new SQLException();
-        }));
-    }
-
-    @Test
     public void anyOtherErrorIsThrownWithItsWrapper() {
         for (Exception error : new Exception[] {new ExecutionException(new SQLException()), new CompletionException(null)})
             assertSame(error, assertThrows(Exception.class, () -> client.lead("failing", lock -> { throw error; })));

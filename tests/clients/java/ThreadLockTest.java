@@ -59,7 +59,7 @@ public class ThreadLockTest {
         assertEquals(token, same.token());
         lock.unlock();
         assertFalse(isFreeForOthers(lock));
-        assertFalse(elsewhere(() -> lock.tryLock(20, TimeUnit.MILLISECONDS) || lock.isHeldByCurrentThread()));
+        assertFalse(elsewhere(() -> lock.tryLock(20, TimeUnit.MILLISECONDS)));
         elsewhere(() -> assertThrows(IllegalMonitorStateException.class, lock::unlock));
         lock.unlock();
         assertThrows(IllegalMonitorStateException.class, lock::token);
@@ -120,63 +120,20 @@ public class ThreadLockTest {
         assertTrue(isFreeForOthers(both.writeLock()));
     }
 
-    static FencedLock lostAfter(int entries, String name) {
-        FencedLock lock = client.reentrantLock(name);
-        for (int i = 0; i < entries; i++)
-            lock.lock();
-        assertTrue(lock.isHeldByCurrentThread());
-        node.lose(name);
-        lock.hold().whenLost().join();
-        return lock;
-    }
-
-    @Test
-    public void askingWhetherALostLockIsHeldThrowsAndSoDoesTheUnlockThatFollows() {
-        FencedLock lock = lostAfter(1, "asked");
-        assertThrows(LockLost.class, lock::isHeldByCurrentThread);
-        assertFalse(lock.isHeldByCurrentThread());
-        assertThrows(LockLost.class, lock::unlock);
-        assertThrows(IllegalMonitorStateException.class, lock::unlock);
-    }
-
-    @Test
-    public void callersThatAskBeforeTheyUnlockUnwindAndTheThreadCanLockAgain() {
-        FencedLock lock = lostAfter(3, "guarded");
-        assertThrows(LockLost.class, () -> {
-            while (lock.isHeldByCurrentThread())
-                lock.unlock();
-        });
-        lock.lock();
-        assertTrue(lock.isHeldByCurrentThread());
-        lock.unlock();
-        assertFalse(lock.isHeldByCurrentThread());
-    }
-
-    @Test
-    public void aNestedRetryGetsNoNewTokenHoweverOftenItAsks() {
-        FencedLock lock = lostAfter(2, "nested");
-        for (int i = 0; i < 3; i++)
-            assertTrue(lock.isHeldByCurrentThread());
-        lock.unlock();
-        assertThrows(LockLost.class, lock::lock);
-        assertThrows(LockLost.class, lock::tryLock);
-        assertThrows(LockLost.class, lock::isHeldByCurrentThread);
-        lock.lock();
-        lock.unlock();
-    }
-
     @Test
     public void aLostLockRefusesAReentryAndCanBeLockedAgainAfterItsUnlock() throws Exception {
         FencedLock lock = client.reentrantLock("lost");
         lock.lock();
         lock.lock();
+        long token = lock.token();
         node.lose("lost");
-        while (lock.hold().isValid(Duration.ZERO))
+        while (lock.hold().isValid())
             Thread.sleep(5);
+        assertEquals(token, lock.token());
         assertThrows(LockLost.class, lock::lock);
         lock.unlock();
         assertEquals(Commit.UNKNOWN, assertThrows(LockLost.class, lock::unlock).commit());
-        assertFalse(lock.isHeldByCurrentThread());
+        assertThrows(IllegalMonitorStateException.class, lock::unlock);
         assertTrue(lock.tryLock());
         lock.unlock();
     }

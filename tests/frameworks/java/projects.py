@@ -124,7 +124,7 @@ class Kotlin(unittest.TestCase):
         self.assertEqual(output("java", *FRUGAL, "-cp", f"{classes}:{jars}", "CancelKt").splitlines(), [
             "cancelled while waiting: free", "cancelled after the grant: free", "cancelled at work: free",
             "control, a bare await: held", "value: 7", "options: SHARED", "loss: LockLost", "loss at work: LockLost",
-            "inner loss: LockLost", "timeout: TimeoutCancellationException", "after an error: free",
+            "timeout: TimeoutCancellationException", "after an error: free",
             "while the client closes: held", "close: LockLost",
             "child, returned: held, null, free", "child, listed: held, null, free",
             "child, failed: held, IllegalStateException, free",

@@ -25,21 +25,16 @@ final class BlockResults {
         return result != null && isDeferredType(result.getClass());
     }
 
-    /**
-     * Returns a future that tells whether {@code result} has succeeded, once that Future or CompletionStage has ended.
-     * For any other result, the returned future is already true.
-     */
-    static CompletableFuture<Boolean> successOf(Object result) {
-        var success = new CompletableFuture<Boolean>();
+    /** Returns a future that completes when {@code result} has ended, or at once if it is no Future or CompletionStage. */
+    static CompletableFuture<Void> endOf(Object result) {
+        var end = new CompletableFuture<Void>();
         if (result instanceof CompletionStage<?> stage)
-            stage.whenComplete((value, error) -> success.complete(error == null));
-        else if (!(result instanceof Future<?> future))
-            success.complete(true);
-        else if (future.isDone())
-            success.complete(succeeds(future));
+            stage.whenComplete((value, error) -> end.complete(null));
+        else if (result instanceof Future<?> future && !future.isDone())
+            Listeners.daemonThreads("fencelock-block").newThread(() -> relayEnd(future, end)).start();
         else
-            Listeners.daemonThreads("fencelock-block").newThread(() -> success.complete(succeeds(future))).start();
-        return success;
+            end.complete(null);
+        return end;
     }
 
     private static boolean isDeferredType(Class<?> type) {
@@ -47,15 +42,12 @@ final class BlockResults {
             || Arrays.stream(type.getInterfaces()).anyMatch(BlockResults::isDeferredType));
     }
 
-    private static boolean succeeds(Future<?> future) {
+    private static void relayEnd(Future<?> future, CompletableFuture<Void> end) {
         try {
             future.get();
-            return true;
-        } catch (ExecutionException | CancellationException error) {
-            return false;
-        } catch (InterruptedException error) {
-            Thread.currentThread().interrupt();
-            return false;
+        } catch (ExecutionException | CancellationException | InterruptedException _) {
+            // The result is not ours to report.
         }
+        end.complete(null);
     }
 }

@@ -7,7 +7,8 @@ package dev.fencelock;
 public enum Commit {
     NOT_COMMITTED, UNKNOWN, COMMITTED;
 
+    /** Returns the weightier outcome. {@code other} is null if there was no transaction. */
     Commit or(Commit other) {
-        return compareTo(other) > 0 ? this : other;
+        return other == null || compareTo(other) > 0 ? this : other;
     }
 }

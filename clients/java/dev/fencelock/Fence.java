@@ -13,6 +13,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 
@@ -51,10 +52,6 @@ public final class Fence {
     private interface Sending {
         /** Sends claims that wait at most {@code limit} for each fence row, or without a limit if it is null. */
         void send(Duration limit) throws SQLException;
-    }
-
-    private interface Transaction<T, E extends Exception> {
-        T run() throws SQLException, E;
     }
 
     /** The pools and connections on which the current thread is running a fenced transaction. */
@@ -127,8 +124,8 @@ public final class Fence {
     }
 
     /**
-     * Borrows a connection from the pool, and runs the work in a fenced transaction. Work that never uses this connection
-     * fails with OTHER_CONNECTION. If it may have no statement, as with an empty batch, call {@code getMetaData()} on it.
+     * Borrows a connection from the pool, and runs the work in a fenced transaction. If the work never uses this connection, a
+     * warning is logged.
      */
     public <E extends Exception> void run(DataSource pool, Work<E> work) throws SQLException, E {
         call(pool, withoutResult(work));
@@ -143,7 +140,12 @@ public final class Fence {
     public <T, E extends Exception> T call(DataSource pool, Query<T, E> work) throws SQLException, E {
         enter(pool); // Refuse a nested call, whose claim would use a second connection and wait for its own caller.
         try (Connection connection = pool.getConnection()) {
-            return transactOnce(connection, own -> requiringUse(own, work));
+            var lent = new WorkConnection(connection);
+            T result = transactOnce(connection, _ -> work.call(lent.view()));
+            if (!lent.isUsed())
+                Listeners.warn("the fenced work did not use its connection, and other connections are not protected: with "
+                    + "JdbcTemplate or JPA, use SpringFence.fence() or Fence.claim()");
+            return result;
         } finally {
             entered.get().remove(pool);
         }
@@ -160,8 +162,16 @@ public final class Fence {
      * earlier reads may be outdated. Roll back after any exception.
      */
     public void claim(Connection connection) {
+        claimUntilEnd(connection).accept(Commit.UNKNOWN);
+    }
+
+    /**
+     * Like {@link #claim(Connection)}, for a framework that learns how the transaction ends. Pass that outcome once to the
+     * returned action. If it is NOT_COMMITTED, the claim does not keep {@link #isRetryable} from retrying a loss.
+     */
+    public Consumer<Commit> claimUntilEnd(Connection connection) {
         Arguments.required(connection, "connection");
-        joining(() -> {
+        return joining(() -> {
             if (connection.getAutoCommit())
                 throw FenceException.noTransaction(null);
             sendOn(connection, Past.MAY_HAVE_READ);
@@ -200,10 +210,19 @@ public final class Fence {
      * if the lock was lost, the claim timed out, the database aborted the transaction or is read-only, or a database
      * connection failed. Errors that a framework has wrapped are recognized too.
      *
-     * <p>The failed attempt may have committed, so retry only work that checks whether it is already done.
+     * <p>It is false for a lost lock if a fence of the block has committed or still may, or if the block may have run to its
+     * end. A connection can break just after a commit, so the work should still check whether it is already done.
      */
     public static boolean isRetryable(Throwable error) {
         return Retries.canHelp(error);
+    }
+
+    /**
+     * Like {@link #isRetryable}, but also true for a lock that was lost after a commit, or at the end of the block. Use it
+     * only for work that checks in its fenced transaction whether it is already done.
+     */
+    public static boolean isRetryableAfterCommit(Throwable error) {
+        return Retries.canHelpAfterCommit(error);
     }
 
     /**
@@ -219,7 +238,7 @@ public final class Fence {
             await(dialect, claims, patience(), limit -> dialect.send(executor, claims, Past.MAY_HAVE_READ, limit));
             if (store == FenceStore.SQLITE)
                 dialect.requireTransaction(executor);
-        });
+        }).accept(Commit.UNKNOWN);
     }
 
     /**
@@ -238,66 +257,80 @@ public final class Fence {
             if (past == Past.HAS_CLAIMED && claims.stream().anyMatch(Claim::isShared))
                 throw FenceException.inTransaction(null);
             sendOn(connection, past);
-        });
+        }).accept(Commit.UNKNOWN);
     }
 
-    /** Refuses an empty batch too, because a DataSource does not reveal whether the work has taken another connection. */
-    private static <T, E extends Exception> T requiringUse(Connection connection, Query<T, E> work) throws SQLException, E {
-        var lent = new WorkConnection(connection);
-        T result = work.call(lent.view());
-        if (!lent.isUsed())
-            throw new FenceException("OTHER_CONNECTION", "the fenced work did not use its connection, and other connections "
-                + "are not protected: send your statements through its argument. With JdbcTemplate or JPA, use "
-                + "SpringFence.fence() or Fence.claim(). If the work may have no statement, as with an empty batch, begin it "
-                + "with connection.getMetaData()", null);
-        return result;
-    }
-
-    private void joining(Joining steps) {
+    /** Runs the steps of a claim, and returns the action that records the outcome of its transaction. */
+    private Consumer<Commit> joining(Joining steps) {
+        Consumer<Commit> end = open();
         try {
-            whileOpen(() -> {
-                steps.run();
-                locks.forEach(lock -> lock.record.join());
-                return null;
-            });
+            steps.run();
+            return end;
         } catch (SQLException error) {
+            fail(end, error);
             // Throw an unchecked exception, because frameworks still commit after a checked one.
             throw new FenceException("CLAIM_FAILED", "cannot claim the token: " + error.getMessage(), error);
+        } catch (Throwable error) {
+            fail(end, error);
+            throw error;
         }
     }
 
     private <T, E extends Exception> T transactOnce(Connection connection, Query<T, E> work) throws SQLException, E {
         enter(connection);
         try {
-            return this.<T, E>whileOpen(() -> transact(connection, work));
+            Consumer<Commit> end = open();
+            try {
+                T result = transact(connection, work);
+                end.accept(Commit.COMMITTED);
+                return result;
+            } catch (Throwable error) {
+                fail(end, error);
+                throw error;
+            }
         } finally {
             entered.get().remove(connection);
         }
     }
 
     /**
-     * Runs the transaction, and counts it as open in each lock meanwhile. If another thread reports a loss during that
-     * time, it then knows that the transaction can still commit.
+     * Checks the locks, and counts a transaction as open until the returned action gets its outcome. If another thread reports
+     * a loss during that time, it then knows that the transaction can still commit.
      */
-    private <T, E extends Exception> T whileOpen(Transaction<T, E> transaction) throws SQLException, E {
+    private Consumer<Commit> open() {
         note(Commit.NOT_COMMITTED);
-        try {
-            locks.forEach(lock -> lock.check(Duration.ZERO));
-            locks.forEach(lock -> lock.record.openFences.incrementAndGet());
-            try {
-                // Check again, because a loss may have been reported since the first check.
-                locks.forEach(lock -> lock.check(Duration.ZERO));
-                return transaction.run();
-            } catch (FenceException error) {
-                if (List.of("TRANSACTION_ENDED", "OTHER_CONNECTION").contains(error.reason())) // Unfenced writes may exist.
-                    note(Commit.UNKNOWN);
-                throw error;
-            } finally {
-                locks.forEach(lock -> lock.record.openFences.decrementAndGet());
+        requireLocks(_ -> {});
+        ThreadRecord thread = ThreadRecord.current();
+        Runnable close = thread.open();
+        locks.forEach(lock -> lock.record.countOpenFences(1));
+        Consumer<Commit> end = outcome -> {
+            note(thread, outcome);
+            locks.forEach(lock -> lock.record.countOpenFences(-1));
+            close.run();
+        };
+        requireLocks(end); // Check again, because a loss may have been reported since the first check.
+        return end;
+    }
+
+    private void requireLocks(Consumer<Commit> end) {
+        for (Lock lock : locks) {
+            if (!lock.isValid()) {
+                LockLost lost = lock.notHeld().withCommit(Commit.NOT_COMMITTED);
+                fail(end, lost);
+                throw lost;
             }
-        } catch (LockLost lost) {
-            locks.forEach(lock -> lock.record.report(lost));
-            throw lost;
+        }
+    }
+
+    /** Ends a transaction that has failed, and adds the facts of the locks to each LockLost in its error. */
+    private void fail(Consumer<Commit> end, Throwable error) {
+        boolean mayHaveWritten = error instanceof FenceException refusal && refusal.reason().equals("TRANSACTION_ENDED");
+        end.accept(mayHaveWritten ? Commit.UNKNOWN : Commit.NOT_COMMITTED);
+        for (LockLost lost : LockLost.allIn(error)) {
+            for (Lock lock : locks) {
+                lock.record.wasInterrupted = true;
+                lost.add(lock.record);
+            }
         }
     }
 
@@ -401,6 +434,11 @@ public final class Fence {
     }
 
     private void note(Commit commit) {
+        note(ThreadRecord.current(), commit);
+    }
+
+    private void note(ThreadRecord thread, Commit commit) {
+        thread.note(commit);
         locks.forEach(lock -> lock.record.note(commit));
     }
 
@@ -417,7 +455,7 @@ public final class Fence {
             return Stream.of(ofName);
         if (member.slot() == Lock.NO_SLOT)
             throw needsOwnResource(member.name());
-        return Stream.concat(Stream.of(ofName), lock.slots(member.name()).stream()
+        return Stream.concat(Stream.of(ofName), member.slots().stream()
             .map(slot -> new Claim(member.name() + Dialect.SLOT_SEPARATOR + slot, token, false)));
     }
 

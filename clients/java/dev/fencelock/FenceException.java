@@ -2,7 +2,7 @@ package dev.fencelock;
 
 /**
  * The fence cannot protect this transaction. {@link #reason} is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED,
- * NO_KIT, OTHER_CONNECTION or CLAIM_FAILED. In Spring, it can also be PENDING_CHANGES, DETACHED_ENTITY or CANNOT_WATCH.
+ * NO_KIT or CLAIM_FAILED. In Spring, it can also be PENDING_CHANGES, DETACHED_ENTITY or CANNOT_WATCH.
  * The message explains the case, and docs/reference/losses.md says more about some reasons.
  */
 public final class FenceException extends FencelockException {

@@ -13,8 +13,7 @@ import java.util.concurrent.locks.Condition;
  * for it just as other clients do.
  *
  * <p>Unlike an in-memory lock, this lock can be lost, so protect your writes with {@code Fence.of(lock.hold())}.
- * After a loss, a nested {@link #lock} throws {@link LockLost}. So do the outermost caller's {@link #unlock} and
- * {@link #isHeldByCurrentThread}.
+ * After a loss, a nested {@link #lock} throws {@link LockLost}. So does the outermost caller's {@link #unlock}.
  */
 public final class FencedLock implements java.util.concurrent.locks.Lock {
     record Owner(Thread thread, String name) {}
@@ -26,7 +25,6 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     static final class Entries {
         private final Lock hold;
         private long reads, writes;
-        private boolean hasWarnedOfLoss;
 
         private Entries(Lock hold) {
             this.hold = hold;
@@ -99,9 +97,6 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
      */
     @Override
     public void unlock() {
-        LockLost reported = client.reportedLosses.remove(owner());
-        if (reported != null)
-            throw reported;
         Entries entries = ownEntries();
         count(entries, -1);
         if (entries.reads + entries.writes > 0)
@@ -117,7 +112,7 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
 
     /**
      * Returns the {@link Lock} that the calling thread holds, which you can check or pass to a {@link Fence}. Do not
-     * close that object. Call {@link #unlock} instead.
+     * close that object. Call {@link #unlock} instead. The object keeps its token after the unlock.
      */
     public Lock hold() {
         return ownEntries().hold;
@@ -132,40 +127,6 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
         return hold().token();
     }
 
-    /**
-     * Returns true from {@link #lock} until the calling thread's final {@link #unlock}. While the thread has locked more
-     * than once, it stays true after a loss, so that each caller undoes its own call. Use {@code hold().check()} there.
-     *
-     * @throws LockLost the lock was lost, which false would hide from {@code if (held) unlock()}. The lock is then
-     *                  released, and an {@code unlock} that follows throws the same exception
-     */
-    public boolean isHeldByCurrentThread() {
-        if (!isEntered())
-            return false;
-        Entries entries = ownEntries();
-        if (entries.hold.loss().filter(loss -> !entries.hold.isCleanup(loss)).isEmpty())
-            return true;
-        // A question does not show which caller asks. If it undid an outer caller's entry, a nested retry would get a
-        // new token, and could commit what that caller decided under the lost one.
-        if (entries.reads + entries.writes == 1)
-            return unlockAfterLoss();
-        if (!entries.hasWarnedOfLoss)
-            Listeners.warn(name + " was lost, but isHeldByCurrentThread() stays true in a nested lock(). To decide "
-                + "whether your work may continue, call hold().check()");
-        entries.hasWarnedOfLoss = true;
-        return true;
-    }
-
-    private boolean unlockAfterLoss() {
-        try {
-            unlock();
-            return false;
-        } catch (LockLost lost) {
-            client.reportedLosses.put(owner(), lost);
-            throw lost;
-        }
-    }
-
     private boolean isEntered() {
         Entries entries = client.entries.get(owner());
         return entries != null && (isShared ? entries.reads : entries.writes) > 0;
@@ -174,7 +135,6 @@ public final class FencedLock implements java.util.concurrent.locks.Lock {
     private <E extends Exception> void enter(Duration wait, Acquire<E> acquire) throws E {
         Entries entries = client.entries.get(owner());
         if (entries == null) {
-            client.reportedLosses.remove(owner());
             var options = isShared ? new LockOptions().shared() : new LockOptions();
             entries = new Entries(acquire.await(new LockRequest(client, name, wait, options)));
             client.entries.put(owner(), entries);

@@ -9,6 +9,7 @@ import static dev.fencelock.Arguments.waitMilliseconds;
 import dev.fencelock.FencelockLibrary.AcquireOptions;
 import java.time.Duration;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.List;
 import java.util.function.Consumer;
 
 /** What kind of lock to acquire: {@code new LockOptions().shared()}. By default exclusive. */
@@ -118,7 +119,7 @@ public final class LockOptions {
     }
 
     Member member(String name) {
-        return new Member(name, mode, permits, Lock.NO_SLOT);
+        return new Member(name, mode, permits, List.of());
     }
 
     AcquireOptions toNative(Duration wait) {

@@ -4,6 +4,7 @@ import java.sql.SQLException;
 import java.sql.SQLTransientConnectionException;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
@@ -53,7 +54,28 @@ final class Retries {
     private Retries() {}
 
     static boolean canHelp(Throwable error) {
-        return causesOf(error).flatMap(Retries::withReasonsOfFailedCommit).anyMatch(Retries::isTransient);
+        return canHelpAfterCommit(error) && outermostLoss(error).filter(lost -> mayRepeatWork(error, lost)).isEmpty();
+    }
+
+    static boolean canHelpAfterCommit(Throwable error) {
+        return outermostLoss(error).map(lost -> !lost.isMistake).orElseGet(() -> reasonsOf(error).anyMatch(Retries::isTransient));
+    }
+
+    /**
+     * The losses that try-with-resources has suppressed add the commits of their work. They cannot tell whether it has
+     * finished, but {@code lost} shows that it was interrupted.
+     */
+    private static boolean mayRepeatWork(Throwable error, LockLost lost) {
+        Stream<LockLost> suppressed = causesOf(error).flatMap(LockLost::suppressedIn);
+        return lost.mayHaveFinished || Stream.concat(Stream.of(lost), suppressed).anyMatch(LockLost::mayHaveCommitted);
+    }
+
+    private static Optional<LockLost> outermostLoss(Throwable error) {
+        return reasonsOf(error).filter(LockLost.class::isInstance).map(LockLost.class::cast).findFirst();
+    }
+
+    private static Stream<Throwable> reasonsOf(Throwable error) {
+        return causesOf(error).flatMap(Retries::withReasonsOfFailedCommit);
     }
 
     private static Stream<Throwable> causesOf(Throwable error) {
@@ -73,7 +95,7 @@ final class Retries {
     private static boolean isTransient(Throwable error) {
         if (error instanceof SQLException failure)
             return hasEndedTransaction(failure);
-        return error instanceof LockLost || error instanceof FenceException refusal && refusal.reason().equals("BLOCKED");
+        return error instanceof FenceException refusal && refusal.reason().equals("BLOCKED");
     }
 
     private static boolean hasEndedTransaction(SQLException error) {

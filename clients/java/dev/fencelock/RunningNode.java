@@ -115,9 +115,9 @@ final class RunningNode {
     }
 
     private List<Long> tokens(String name) {
-        Inspection found = client.inspect(name);
+        Description found = client.describe(name);
         return Stream.concat(found.holders().stream(), found.blockers().stream())
-            .filter(each -> each.kind() != HolderDetails.Kind.RESERVED).map(HolderDetails::token).toList();
+            .filter(each -> each.kind() != Holder.Kind.RESERVED).map(Holder::token).toList();
     }
 
     private int forceRelease(String body) {

@@ -95,7 +95,6 @@ final class Term {
                     work.run(held);
                 } catch (Throwable error) {
                     workError = error;
-                    held.record.lacksTime = false; // Only a real loss excuses this error.
                 }
             });
         } catch (FencelockException error) {
@@ -146,6 +145,6 @@ final class Term {
     private static boolean endsOnlyTheTerm(Throwable error) {
         while (error instanceof ExecutionException || error instanceof CompletionException)
             error = error.getCause();
-        return error instanceof LockLost || error instanceof LostAfterCommit || error instanceof Unavailable;
+        return error instanceof LockLost || error instanceof Unavailable;
     }
 }

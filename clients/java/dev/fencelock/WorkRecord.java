@@ -1,77 +1,85 @@
 package dev.fencelock;
 
 import java.util.Objects;
-import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * Tracks the fenced transactions under a lock. If the lock is lost, it determines whether the work may have committed.
+ * Tracks the fences of the work under a lock: those that were given the lock, and those that ran on the work's thread. If a
+ * lock is lost, it determines whether the work may have committed.
  */
 final class WorkRecord {
-    /** The combined outcome of the lock's fenced transactions, or null if there were none. */
-    private final AtomicReference<Commit> commit = new AtomicReference<>();
-    /**
-     * Whether the work may be incomplete, because it has seen a LockLost, may have failed, or may still roll back. If
-     * so, the release must not report that the work is done.
-     */
-    volatile boolean isInDoubt;
-    /** Whether isValid() has returned false since the last extension, so that the work may have stopped early. */
-    volatile boolean mayHaveStopped;
-    /** Whether the latest isValid() that asked for some time was false. */
-    volatile boolean lacksTime;
+    /** The combined outcome of the fences, or null if there were none. It lacks those that {@code thread} still records. */
+    private Commit outcome;
+    /** The number of transactions that were given the lock and are open, and can therefore still commit. */
+    private int openFences;
+    /** The thread of the work, or null if it is unknown or the work has ended. */
+    private ThreadRecord thread;
+    private long start;
+    /** Whether the work is that of runAndClose(). Otherwise, the thread has only acquired the lock, and may hand it on. */
+    private boolean isBlock;
+    /** Whether the block has failed, or a fence has thrown LockLost. */
+    volatile boolean wasInterrupted;
     /** Whether the work of a block has returned. A plain close() cannot know that, because it also runs after an error. */
     volatile boolean hasReturned;
-    /** The number of fenced transactions that are open, and can therefore still commit. */
-    final AtomicInteger openFences = new AtomicInteger();
 
-    void note(Commit later) {
-        commit.updateAndGet(earlier -> earlier == null ? later : earlier.or(later));
+    /** Counts the fences of the current thread from now on. */
+    synchronized void begin(boolean isBlock) {
+        this.isBlock = isBlock;
+        thread = ThreadRecord.current();
+        start = thread.now();
+    }
+
+    synchronized void end() {
+        outcome = withThread();
+        thread = null;
     }
 
     /**
-     * Records a claim in a transaction that the application manages. The lock cannot see whether that transaction
-     * commits.
+     * Ends the work if this may be the end of a try-with-resources statement, or its finally block. Neither shows us the
+     * exception that is leaving it, so all the losses that the thread has seen meanwhile learn of a commit.
      */
-    void join() {
-        isInDoubt = true;
-        note(Commit.UNKNOWN);
+    synchronized void notePlainRelease() {
+        if (isBlock || thread == null || thread != ThreadRecord.current())
+            return;
+        if (mayHaveCommitted())
+            thread.doubtErrorsSince(start);
+        end();
     }
 
-    /**
-     * Returns whether a fenced transaction has committed under the lock. If the work used no fence, the result is
-     * UNKNOWN, because the lock cannot see its writes.
-     */
-    private Commit commit() {
-        // Read openFences first, because a fence records its commit before it stops counting as open.
-        Commit least = openFences.get() > 0 ? Commit.UNKNOWN : Commit.NOT_COMMITTED;
-        return least.or(Objects.requireNonNullElse(commit.get(), Commit.UNKNOWN));
+    synchronized void note(Commit later) {
+        outcome = later.or(outcome);
     }
 
-    /** Records that the work is being told of this lock's loss, and returns the exception with the commit status. */
+    synchronized void countOpenFences(int change) {
+        openFences += change;
+    }
+
+    /** Returns whether a fence has committed, or still may. */
+    synchronized boolean mayHaveCommitted() {
+        return openFences > 0 || Commit.NOT_COMMITTED.or(withThread()) != Commit.NOT_COMMITTED;
+    }
+
+    /** Returns whether a fence has committed. If the work used none, the result is UNKNOWN, because we cannot see its writes. */
+    synchronized Commit commit() {
+        Commit known = Objects.requireNonNullElse(withThread(), Commit.UNKNOWN);
+        return openFences > 0 ? known.or(Commit.UNKNOWN) : known;
+    }
+
+    private Commit withThread() {
+        Commit inner = thread == null ? null : thread.outcomeSince(start);
+        if (inner == null || !isBlock && inner == Commit.NOT_COMMITTED)
+            return outcome;
+        return (isBlock ? inner : Commit.UNKNOWN).or(outcome);
+    }
+
+    /** Gives this work's facts to a new exception about its own lock. */
     LockLost refuse(LockLost lost) {
-        isInDoubt = true;
-        return lost.withCommit(commit());
+        lost.withCommit(Commit.NOT_COMMITTED).add(this);
+        return lost;
     }
 
-    /** Adds this lock's commit status to a LockLost that reaches the work. The exception may concern another lock. */
-    void report(LockLost lost) {
-        isInDoubt = true;
-        lost.withCommit(lost.commit().or(commit()));
-    }
-
-    /**
-     * Returns the exception for a loss that is found at the release. If the work has finished, the status is never
-     * NOT_COMMITTED, because the work may have written without a fence.
-     */
-    FencelockException atRelease(LockLost lost) {
-        lost.mayHaveStopped = mayHaveStopped;
-        if (openFences.get() > 0 || isInDoubt || mayHaveStopped)
-            return lost.withCommit(commit());
-        if (commit() != Commit.COMMITTED)
-            return lost.withCommit(Commit.UNKNOWN);
-        if (!hasReturned)
-            return lost.withCommit(Commit.COMMITTED);
-        return new LostAfterCommit(lost.getMessage() + ", but the fenced work is committed: do not repeat it",
-            lost.loss().orElse(null));
+    /** Returns the exception for a loss that is found at the release. */
+    LockLost atRelease(LockLost lost) {
+        refuse(lost).mayHaveFinished = hasReturned || !wasInterrupted || commit() != Commit.NOT_COMMITTED;
+        return lost;
     }
 }

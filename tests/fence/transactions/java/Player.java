@@ -10,12 +10,14 @@ import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.concurrent.FutureTask;
+import java.util.logging.Logger;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -42,7 +44,9 @@ public class Player {
     static FenceStore store;
     static DataSource dataSource;
     static Connection own;
-    static FencelockException latestLoss, latestRefusal;
+    static FenceException latestRefusal;
+    /** The error of the latest "lost", as its caller got it. */
+    static RuntimeException latestLoss;
 
     public static void main(String[] args) throws IOException {
         serve(null);
@@ -54,6 +58,8 @@ public class Player {
                 throw THROWN;
             if (line.equals("rethrow"))
                 throw latestLoss;
+            if (line.equals("rethrow\twrapped"))
+                throw new IllegalStateException("of the application", latestLoss);
             System.out.println(outcome(ofWork != null ? ofWork : own, line.split("\t", -1)));
         }
     }
@@ -61,20 +67,22 @@ public class Player {
     static String outcome(Connection connection, String[] fields) {
         try {
             return play(connection, fields);
-        } catch (LockLost error) {
-            latestLoss = error;
-            return "lost";
-        } catch (LostAfterCommit error) {
-            latestLoss = error;
-            return "lost after commit";
         } catch (InvalidArgument error) {
             return "invalid " + error.field();
         } catch (FenceException error) {
             latestRefusal = error;
             return error.reason().equals("CLAIM_FAILED") ? "error " + error.getMessage() : "fence " + error.reason();
         } catch (Exception error) {
+            if (error instanceof RuntimeException unchecked && lossIn(error) != null) {
+                latestLoss = unchecked;
+                return "lost";
+            }
             return error == THROWN ? "thrown" : "error " + error.toString().replace('\n', ' ');
         }
+    }
+
+    static LockLost lossIn(Throwable error) {
+        return error == null || error instanceof LockLost ? (LockLost) error : lossIn(error.getCause());
     }
 
     static String play(Connection connection, String[] fields) throws Exception {
@@ -92,23 +100,26 @@ public class Player {
                 locks.put(fields[1], lock);
                 lock.runAndClose(unused -> sendReceipt());
             }
-            case "check" -> locks.get(fields[1]).check(Duration.ZERO);
+            case "check" -> locks.get(fields[1]).check(Duration.ofMillis(fields.length > 2 ? Long.parseLong(fields[2]) : 0));
             case "release" -> release(locks.get(fields[1]));
             case "token" -> {
                 return String.valueOf(locks.get(fields[1]).token());
             }
-            case "await_loss" -> locks.get(fields[1]).whenLost().join();
-            case "has_no_loss" -> {
-                return locks.get(fields[1]).loss().isPresent() ? "0" : "1";
+            case "await_loss" -> {
+                while (locks.get(fields[1]).loss().isEmpty())
+                    Thread.sleep(5);
             }
-            case "has_no_notice" -> {
-                return locks.get(fields[1]).whenLost().isDone() ? "0" : "1";
-            }
-            case "has_time" -> {
-                return locks.get(fields[1]).remaining().isZero() ? "0" : "1";
+            case "await_signal" -> locks.get(fields[1]).whenLost().thenRun(() -> {}).join();
+            case "log" -> {
+                Lock lock = locks.get(fields[1]);
+                List.of(lock, lock.token(), lock.fastToken(), lock.name(), lock.members(), lock.mode(), lock.slots(),
+                    lock.leaseId(), lock.remaining(), lock.isValid(), lock.loss(), lock.whenLost().isDone()).toString();
             }
             case "is_valid" -> {
-                return locks.get(fields[1]).isValid(Duration.ZERO) ? "1" : "0";
+                return locks.get(fields[1]).isValid() ? "1" : "0";
+            }
+            case "last_retry" -> {
+                return (Fence.isRetryable(latestLoss) ? "1" : "0") + (Fence.isRetryableAfterCommit(latestLoss) ? "1" : "0");
             }
             case "last_refusal" -> {
                 return latestRefusal.getMessage();
@@ -117,7 +128,7 @@ public class Player {
                 return latestLoss.getMessage();
             }
             case "last_commit" -> {
-                return ((LockLost) latestLoss).commit().name().toLowerCase(Locale.ROOT);
+                return lossIn(latestLoss).commit().name().toLowerCase(Locale.ROOT);
             }
             case "fenced" -> fenced(fenceOf(fields[1], fields[2], fields.length > 3 ? fields[3] : ""));
             case "transaction" -> transact();
@@ -139,14 +150,13 @@ public class Player {
             case "habits" -> {
                 theWorkCannotCommit();
                 aFailedRollbackHidesNoError();
-                workThatIgnoresItsConnectionIsRefused();
+                workThatIgnoresItsConnectionIsLogged();
                 if (!own.getMetaData().getDatabaseProductName().equals("SQLite"))
                     aLaterJoinNeedsAClaimedToken();
                 if (store == FenceStore.MYSQL) {
                     aDriverThatFailsOverWritesNothingWithoutItsClaim();
                     aSetThatWaitsForItsSecondNameSeesThatCommit();
                 }
-                onlyABlockThatHasFinishedSaysSo(clients.get(fields[1]));
                 return habits(Fence.of(locks.get(fields[1])));
             }
             default -> throw new IllegalArgumentException(fields[0]);
@@ -233,7 +243,6 @@ public class Player {
 
     static void fenced(Fence fence) throws SQLException, IOException {
         Fence.Work<IOException> work = connection -> {
-            connection.getMetaData(); // Some cases send no statement.
             System.out.println("working");
             serve(connection);
         };
@@ -320,17 +329,18 @@ public class Player {
         }
     }
 
-    static void workThatIgnoresItsConnectionIsRefused() throws SQLException {
+    static void workThatIgnoresItsConnectionIsLogged() throws SQLException {
         Fence fence = Fence.of("template", 1);
-        Fence.Work<SQLException> throughThePool = unused -> new JdbcTemplate(dataSource).execute("SELECT 1");
-        expectRefusal("did not use its connection", unused -> fence.run(dataSource, throughThePool), null);
-        expectRefusal("connection.getMetaData()", unused -> fence.run(dataSource, emptyBatch -> {}), null);
-        fence.run(dataSource, Connection::getMetaData);
-        fence.run(dataSource, connection -> {
-            throughThePool.run(connection);
-            execute(connection, "SELECT 1");
-        });
-        fence.run(own, unused -> {}); // The work can reach the application's own connection without the argument.
+        var warnings = new ArrayList<String>();
+        Logger log = Logger.getLogger("dev.fencelock");
+        log.setFilter(record -> !warnings.add(record.getMessage()));
+        fence.run(dataSource, _ -> new JdbcTemplate(dataSource).execute("SELECT 1"));
+        fence.run(dataSource, emptyBatch -> {});
+        fence.run(dataSource, connection -> execute(connection, "SELECT 1"));
+        fence.run(own, _ -> {}); // The work can reach the application's own connection without the argument.
+        log.setFilter(null);
+        if (warnings.stream().filter(text -> text.contains("did not use its connection")).count() != 2)
+            throw new IllegalStateException("the warnings are " + warnings);
     }
 
     static void aDriverThatFailsOverWritesNothingWithoutItsClaim() throws SQLException {
@@ -366,33 +376,6 @@ public class Player {
             if (!later.get().equals("1"))
                 throw new IllegalStateException("the set has read an old snapshot");
         }
-    }
-
-    static void commitAndLose(Client client, Lock lock) throws SQLException {
-        Fence.of(lock).run(own, connection -> execute(connection, "SELECT 1"));
-        client.forceRelease(lock.name(), lock.token(), "a test");
-    }
-
-    static void onlyABlockThatHasFinishedSaysSo(Client client) throws Exception {
-        Lock closed = client.acquire("closed", Duration.ZERO);
-        commitAndLose(client, closed);
-        try {
-            closed.close();
-            throw new IllegalStateException("close() has not reported the loss");
-        } catch (LockLost lost) {
-            if (lost.commit() != Commit.COMMITTED)
-                throw lost;
-        }
-        try {
-            client.acquire("extended", Duration.ZERO, new LockOptions().lease(Duration.ofMinutes(10))).runAndClose(lease -> {
-                if (!lease.isValid(Duration.ofHours(1)))
-                    lease.extend(Duration.ofHours(2));
-                commitAndLose(client, lease);
-            });
-        } catch (LostAfterCommit finished) {
-            return;
-        }
-        throw new IllegalStateException("the block has not reported the loss");
     }
 
     static void aLaterJoinNeedsAClaimedToken() throws SQLException {

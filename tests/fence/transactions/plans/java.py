@@ -5,7 +5,6 @@ DRIVERS = [
     ("manual", PG + MY, True, []), ("manual", LITE, False, []), ("source", ALL, False, []),
 ]
 RETRYING = ["source"]
-VALIDITY_QUESTIONS = ["is_valid", "has_time", "has_no_loss", "has_no_notice"]
 PLAIN = [("connection", PG + MY), ("source", PG)]
 CLAIMING = [("spring", ALL, []), ("source", ALL, []), ("prepared", PG + MY, [])]
 ROUND_TRIPS = {

@@ -45,8 +45,8 @@ public class LeaseProviderTest extends ProviderCase {
     @Test
     public void theLeaseCoversTheWholeLimitAndLittleMore() throws Throwable {
         run(provider, Duration.ofHours(100), () -> {
-            assertTrue(currentLock().isValid(Duration.ofHours(100)));
-            assertFalse(currentLock().isValid(Duration.ofHours(102)));
+            assertTrue(currentLock().remaining().toHours() >= 100);
+            assertTrue(currentLock().remaining().toHours() < 102);
         });
     }
 
@@ -128,7 +128,7 @@ public class LeaseProviderTest extends ProviderCase {
         SimpleLock abandoned = lock(ofSeconds(2), ZERO);
         client.close();
         awaitRelease();
-        assertFalse(currentLock().isValid(ZERO));
+        assertFalse(currentLock().isValid());
         assertTrue(warnings.take().contains(name + " has lost its lock"));
         abandoned.unlock();
     }

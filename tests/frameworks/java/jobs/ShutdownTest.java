@@ -44,7 +44,7 @@ public class ShutdownTest {
             started.join();
             try (Lock lock = client.acquire("job", Duration.ZERO, new LockOptions().onLoss(lost::complete))) {
                 System.out.println("works");
-                System.out.println(lost.join().cause() + ", valid: " + lock.isValid(Duration.ZERO));
+                System.out.println(lost.join().cause() + ", valid: " + lock.isValid());
                 System.in.read();
             } catch (LockLost e) {
                 System.out.println("LockLost");

@@ -123,7 +123,6 @@ fun main() = runBlocking {
     println("options: " + client.withLock("shared", patience, LockOptions().shared()) { it.mode() })
     println("loss: " + errorOf { client.withLock("lost", patience) { node.lose("lost") } })
     println("loss at work: " + errorOf { client.withLock("lost", patience) { node.lose("lost"); awaitCancellation() } })
-    println("inner loss: " + errorOf { client.withLock("outer", patience) { throw LostAfterCommit("inner", null) } })
     println("timeout: " + errorOf { client.withLock("slow", patience) { withTimeout(1) { awaitCancellation() } } })
     println("after an error: " + stateOf("slow", Duration.ZERO))
     for (result in listOf(sequenceOf(1), kotlinx.coroutines.flow.flowOf(1), Job()))

@@ -2,15 +2,14 @@ package locked;
 
 import static locked.Store.assertDebits;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.fencelock.InvalidArgument;
 import dev.fencelock.Lock;
-import dev.fencelock.LockLost;
 import dev.fencelock.LockTimeout;
-import dev.fencelock.LostAfterCommit;
 import dev.fencelock.spring.LockedMethods;
 import java.sql.Connection;
 import java.time.Duration;
@@ -102,22 +101,12 @@ public class CallTest extends WithEachOrm {
     }
 
     @Test
-    public void anotherLocksLostAfterCommitDoesNotSayThatTheMethodHasFinished() {
-        assertThrows(LockLost.class, () -> bank.debitAnd(7, () -> { throw new LostAfterCommit("another lock", null); }));
-        assertDebits(0, 0);
-    }
-
-    @Test
-    public void aMethodThatMayHaveStoppedEarlyHasNotFinished() {
-        assertThrows(LockLost.class, () -> bank.debitAnd(7, () -> LockedMethods.currentLock().isValid(Duration.ofDays(1))));
-        assertDebits(1, 0);
-    }
-
-    @Test
     public void anUnfinishedResultRollsBackWhateverTheRules() {
         for (Object result : List.of(Stream.of(1), new CompletableFuture<>()))
             assertThrows(InvalidArgument.class, () -> bank.debitWithRules(7, () -> result));
-        var failure = assertThrows(ExecutionException.class, () -> bank.debitLater(7, new CompletableFuture<>()).get());
+        var unfinished = new CompletableFuture<Long>();
+        var failure = assertThrows(ExecutionException.class, () -> bank.debitLater(7, unfinished).get());
+        assertFalse(unfinished.isCancelled());
         assertEquals(InvalidArgument.class, failure.getCause().getClass());
         assertDebits(0, 0);
     }

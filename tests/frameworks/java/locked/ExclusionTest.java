@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import dev.fencelock.LockLost;
+import dev.fencelock.spring.LockedMethods;
 import dev.fencelock.spring.SpringFence;
 import jakarta.persistence.EntityManagerFactory;
 import java.time.Duration;
@@ -134,15 +135,18 @@ public class ExclusionTest extends WithEachOrm {
     }
 
     @Test
-    public void afterAForceReleaseAClaimedTransactionCommitsAndReturnsItsResult() {
-        Ledger.afterRead.set(this::forceReleaseAndOvertake);
-        assertEquals(-1, bank.debit(7));
+    public void afterAForceReleaseAClaimedTransactionRollsBack() {
+        Ledger.afterRead.set(() -> {
+            forceReleaseAndOvertake();
+            LockedMethods.currentLock().whenLost().join();
+        });
+        assertThrows(LockLost.class, () -> bank.debit(7));
         rival.join();
-        assertDebits(2, 0);
+        assertDebits(1, 0);
     }
 
     @Test
-    public void aRetryRepeatsOnlyTheCallThatLostItsLockBeforeTheClaim() {
+    public void aRetryDebitsOnceWheneverTheLockIsLost() {
         for (var point : List.of(Ledger.beforeBegin, Ledger.afterRead)) {
             Store.reset();
             point.set(this::forceReleaseAndOvertake);

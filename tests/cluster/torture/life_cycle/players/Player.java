@@ -217,13 +217,13 @@ public class Player {
 
     void underLock(Step step, List<String> inside, Lock lock, AtomicBoolean isNotified) throws InterruptedException {
         String of = inside.get(inside.size() - 1);
-        span(step.is("is_block") ? "block" : "hold", Map.of("of", of, "token", lock.token(), "is_valid", lock.isValid(ZERO)), (key, last) -> {
+        span(step.is("is_block") ? "block" : "hold", Map.of("of", of, "token", lock.token(), "is_valid", lock.isValid()), (key, last) -> {
             try {
                 run(step.list("body"), inside, lock);
             } finally {
                 pause(step.number("cleanup"));
                 last.put("checked", seconds());
-                boolean isValid = lock.isValid(ZERO);
+                boolean isValid = lock.isValid();
                 last.put("is_valid_at_end", isValid);
                 if (step.is("listens") && !isValid)
                     span("notice", Map.of("of", of), (notice, none) -> pauseWhile(20, () -> !isNotified.get() && !isAborted));

@@ -15,8 +15,9 @@ import java.lang.annotation.Target;
  * public void debit(long id, long cents) { ... }
  * </pre>
  *
- * A call acquires the lock, begins the transaction, claims the token, runs the method, commits and releases. Call the
- * method from another bean, outside any transaction. Pass IDs, and load the entities inside the method.
+ * A call acquires the lock, begins the transaction, claims the token, runs the method, commits and releases. If the lock is
+ * lost when the method returns, the call rolls back and throws {@link dev.fencelock.LockLost}. Call the method from another
+ * bean, outside any transaction. Pass IDs, and load the entities inside the method.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)

@@ -1,13 +1,14 @@
 package dev.fencelock.spring;
 
 import dev.fencelock.Client;
+import dev.fencelock.Commit;
 import dev.fencelock.Fence;
 import dev.fencelock.FenceException;
 import dev.fencelock.InvalidArgument;
 import dev.fencelock.Lock;
-import dev.fencelock.LockLost;
 import dev.fencelock.Member;
 import java.lang.reflect.Method;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -15,6 +16,7 @@ import java.util.Map;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.aopalliance.aop.Advice;
@@ -60,6 +62,30 @@ final class LockedCalls {
         @Override
         public void beforeCompletion() {
             mayJoin = false;
+        }
+    }
+
+    /** Tells a fence how its transaction has ended, so that a loss can be retried after a rollback. */
+    private static final class Outcome implements TransactionSynchronization {
+        private final Consumer<Commit> end;
+        /** Spring also reports a rollback after some failed commits, which the database may have carried out. */
+        private boolean mayHaveCommitted;
+
+        Outcome(Consumer<Commit> end) {
+            this.end = end;
+        }
+
+        @Override
+        public void beforeCommit(boolean isReadOnly) {
+            mayHaveCommitted = true;
+        }
+
+        @Override
+        public void afterCompletion(int status) {
+            if (status == STATUS_COMMITTED)
+                end.accept(Commit.COMMITTED);
+            else
+                end.accept(mayHaveCommitted ? Commit.UNKNOWN : Commit.NOT_COMMITTED);
         }
     }
 
@@ -139,7 +165,7 @@ final class LockedCalls {
         try {
             acquire(method, names).runAndClose(lock -> result.add(proceedAs(new Call(lock, false), invocation)));
         } catch (RuntimeException error) {
-            if (result.isEmpty() || error instanceof LockLost lost && lost.mayHaveStopped())
+            if (result.isEmpty())
                 throw error;
             // Only the release has failed. An exception would make a retrying caller repeat the committed work.
             LockedMethods.LOGGER.log(System.Logger.Level.WARNING, LockedMethod.titleOf(method.method()) + " has finished its fenced "
@@ -160,10 +186,14 @@ final class LockedCalls {
         call.mayJoin = true;
         TransactionSynchronizationManager.registerSynchronization(call);
         Object result = invocation.proceed();
-        if (isUnfinished(result)) {
+        try {
+            if (isUnfinished(result))
+                throw new InvalidArgument("work", LockedMethod.titleOf(method.method()) + " returned a "
+                    + result.getClass().getName() + ", whose work would run without the lock. Return a finished result");
+            call.lock.check(Duration.ZERO); // The method may have stopped early because of a loss.
+        } catch (RuntimeException error) {
             transaction.setRollbackOnly(); // Roll back regardless of the method's rollback rules.
-            throw new InvalidArgument("work", LockedMethod.titleOf(method.method()) + " returned a " + result.getClass().getName()
-                + ", whose work would run without the lock. Return a finished result");
+            throw error;
         }
         return result;
     }
@@ -177,10 +207,9 @@ final class LockedCalls {
             .filter(bound -> bound.getKey() instanceof DataSource && bound.getValue() != call.earlierResources.get(bound.getKey()))
             .map(Map.Entry::getKey).toList();
         begun.forEach(dataSource -> aspects.check((DataSource) dataSource));
-        if (begun.size() == 1)
-            SpringFence.fence(Fence.of(call.lock), (DataSource) begun.get(0));
-        else
-            SpringFence.fence(call.lock);
+        Fence fence = Fence.of(call.lock);
+        SpringFence.fence(fence, begun.size() == 1 ? (DataSource) begun.get(0) : SpringFence.onlyDataSource(), connection ->
+            TransactionSynchronizationManager.registerSynchronization(new Outcome(fence.claimUntilEnd(connection))));
     }
 
     private Lock acquire(LockedMethod method, List<String> names) {

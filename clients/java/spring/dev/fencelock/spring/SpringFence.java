@@ -6,6 +6,7 @@ import dev.fencelock.InvalidArgument;
 import dev.fencelock.Lock;
 import java.sql.Connection;
 import java.util.List;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -76,7 +77,10 @@ public final class SpringFence {
      * open transaction.
      */
     public static void fence(Fence fence, DataSource dataSource) {
-        required(fence, "fence");
+        fence(fence, dataSource, required(fence, "fence")::claim);
+    }
+
+    static void fence(Fence fence, DataSource dataSource, Consumer<Connection> claim) {
         Connection connection = connectionOf(required(dataSource, "dataSource"));
         boolean isRepeated = TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(earlier ->
             earlier instanceof Claimed claimed && claimed.connection == connection && claimed.fence.includes(fence));
@@ -84,7 +88,7 @@ public final class SpringFence {
             PersistenceContexts.prepareForClaim(dataSource, connection);
         // Claim again even if this is a repetition, because the rollback of a savepoint may have undone the first
         // claim.
-        fence.claim(connection);
+        claim.accept(connection);
         MyBatisSessions.clearCaches();
         if (!isRepeated)
             TransactionSynchronizationManager.registerSynchronization(
@@ -95,7 +99,7 @@ public final class SpringFence {
         return ClassUtils.isPresent(className, SpringFence.class.getClassLoader());
     }
 
-    private static DataSource onlyDataSource() {
+    static DataSource onlyDataSource() {
         List<DataSource> used = TransactionSynchronizationManager.getResourceMap().keySet().stream()
             .filter(DataSource.class::isInstance).map(DataSource.class::cast).toList();
         if (used.isEmpty())
