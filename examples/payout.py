@@ -81,19 +81,15 @@ def pay_out(lock: fencelock.Lock, database: Connection, payout: str) -> str:
 
 
 def run(client: fencelock.Client, database_url: str, payout: str) -> str:
-    """Repeats after a lost lock, and after the database has ended a paused transaction."""
+    """Repeats after a lost lock or transaction, also after a commit: step 1 finds out what is already done."""
     repeats_left = 4
     while True:
         try:
             with client.lock(f"payout/{payout}", wait=60) as lock:
                 with contextlib.closing(psycopg2.connect(database_url)) as database:
-                    state = pay_out(lock, database, payout)
-            return state
-        except fencelock.LostAfterCommit:  # the block has finished
-            return state
-        except (fencelock.LockLost, psycopg2.OperationalError, psycopg2.InterfaceError,
-                psycopg2.errors.IdleInTransactionSessionTimeout):
-            if repeats_left == 0:
+                    return pay_out(lock, database, payout)
+        except Exception as error:
+            if repeats_left == 0 or not fencelock.is_retryable(error, after_commit=True):
                 raise
             repeats_left -= 1
 

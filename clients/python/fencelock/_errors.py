@@ -1,8 +1,11 @@
 """The package's exceptions. Like built-in exceptions, they can be created from a message, copied and pickled."""
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from . import _native
 from ._values import Holder, LostCause
+
+if TYPE_CHECKING:
+    from ._work_record import WorkRecord
 
 Info = str | _native.ErrorInfo
 # The outcome of a fenced transaction. When outcomes are combined, the one that is later in this list wins.
@@ -53,21 +56,19 @@ class LockLost(Error):
     reports whether a fenced transaction was committed under the lock."""
 
     code, reason = -20, "LOST"
+    # The work that this error covers. It is asked late, because a transaction that is open now may yet roll back.
+    _records: frozenset[WorkRecord] = frozenset()
+    _may_be_done = False  # Set by a plain release, which cannot know whether the work has run to its end.
+    _is_mistake = False  # Whether the program has used a lock that it had released.
 
     def __init__(self, info: Info = "", *, cause: LostCause | None = None, commit: Commit = "unknown",
                  **details: Any):
         super().__init__(info, **details)
         self.cause, self.commit = cause, commit
 
-
-class LostAfterCommit(Error):
-    """The lock was lost, but your work finished and its fenced transaction was committed. Do not repeat the work."""
-
-    reason = "LOST_AFTER_COMMIT"
-
-    def __init__(self, info: Info = "", *, cause: LostCause | None = None, **details: Any):
-        super().__init__(info, **details)
-        self.cause = cause
+    def _is_retryable(self, after_commit: bool) -> bool:
+        may_be_done = self._may_be_done or self.commit == "committed" or any(each.may_be_done for each in self._records)
+        return not self._is_mistake and (after_commit or not may_be_done)
 
 
 class FenceError(Error):
@@ -130,25 +131,23 @@ def errors_in(error: Any) -> list[Any]:
     return [error]
 
 
-def refuse_inner_finish(name: str, error: Any) -> None:
-    """Raises LockLost if `error`, which is ending a block, contains the LostAfterCommit of an inner block.
+def unwrapped(error: BaseException) -> list[BaseException]:
+    """Returns `error` and all exceptions that it wraps, since an ORM wraps the driver's error.
 
-    If LostAfterCommit propagated, the caller would wrongly conclude that the outer block's work had finished.
+    It does not follow __context__, which can be the refusal of an earlier attempt.
     """
-    if error is not None and any(isinstance(each, LostAfterCommit) for each in errors_in(error)):
-        raise _cut_short(name, error) from error
+    errors = [error]
+    for each in errors:
+        for inner in (each.__cause__, getattr(each, "orig", None), getattr(each, "cause", None), *each.args):
+            if isinstance(inner, BaseException) and not any(inner is known for known in errors):
+                errors.append(inner)
+    return errors
 
 
-def _cut_short(name: str, error: Any) -> Any:
-    if isinstance(error, BaseExceptionGroup):
-        return error.derive([_cut_short(name, part) for part in error.exceptions])
-    if not isinstance(error, LostAfterCommit):
-        return error
-    lost = LockLost(f"{name}: the work was cut short by the loss of another lock. A transaction under that other lock "
-                    "had already committed",
-                    cause=error.cause, commit="committed")
-    lost.__cause__ = error
-    return lost
+def losses_in(error: BaseException | None) -> list[LockLost]:
+    """Returns each LockLost that `error` is, wraps or has in its group."""
+    return [each for member in errors_in(error) if member is not None for each in unwrapped(member)
+            if isinstance(each, LockLost)]
 
 
 def forked(what: str) -> Error:

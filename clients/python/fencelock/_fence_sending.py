@@ -9,9 +9,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from ._errors import Commit, FenceError, InvalidArgument, LockLost
+from ._errors import Commit, FenceError, InvalidArgument, LockLost, unwrapped
 from ._fence_connections import Bound
-from ._fence_stores import MYSQL, POSTGRESQL, SQLITE, Store, unwrapped
+from ._fence_stores import MYSQL, POSTGRESQL, SQLITE, Store
 from ._stale import SQLITE_SEEN, explain, seen_in
 
 Execute = Callable[[Any], Awaitable[object]]

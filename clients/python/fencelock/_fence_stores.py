@@ -8,7 +8,7 @@ import pkgutil
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from ._errors import InvalidArgument, InvalidType
+from ._errors import InvalidArgument, InvalidType, unwrapped
 
 _SQLITE_ARGUMENTS_MAX = 100
 
@@ -40,19 +40,6 @@ class Store:
 
     def reports(self, error: BaseException, codes: tuple[str, ...]) -> bool:
         return any(str(self.code_of(each)).startswith(codes) for each in unwrapped(error))
-
-
-def unwrapped(error: BaseException) -> list[BaseException]:
-    """Returns `error` and all exceptions that it wraps, since an ORM wraps the driver's error.
-
-    It does not follow __context__, which can be the refusal of an earlier attempt.
-    """
-    errors = [error]
-    for each in errors:
-        for inner in (each.__cause__, getattr(each, "orig", None), getattr(each, "cause", None), *each.args):
-            if isinstance(inner, BaseException) and not any(inner is known for known in errors):
-                errors.append(inner)
-    return errors
 
 
 def _sqlstate_of(error: BaseException) -> object:

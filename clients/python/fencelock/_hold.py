@@ -4,23 +4,21 @@ import contextlib
 import functools
 import sys
 from ctypes import byref
-from typing import Any, get_args
+from typing import Any
 
 from . import _native
 from ._arguments import native_members, text
 from ._call import Call, Query
 from ._connection import Connection
 from ._duration import format_duration
-from ._errors import ClientClosed, Commit, FenceError, LockLost, LockTimeout, LostAfterCommit, error_from
+from ._errors import ClientClosed, FenceError, LockLost, LockTimeout, error_from
 from ._listeners import Listener, Listeners
 from ._native import lib
 from ._offers import pipe_of_running_loop
 from ._schedulers import Job
 from ._values import LostCause, Member, decode, lost_cause
 from ._waiting import Steps, may_block, running_loop
-
-_LACKS_TIME = ("the work may have stopped early, because its last is_valid(need) found too little time. Ask for less "
-               "than half the TTL, or compare lock.remaining if stopping is no error")
+from ._work_record import WorkRecord
 
 
 class Hold(Query):
@@ -51,15 +49,9 @@ class Hold(Query):
         self.is_lease, self.asked_tier = options.is_lease, options.tier
         # Whether the caller passed a lease ID. If so, another process may be working under the same lease.
         self.has_lease_id = bool(options.lease_id)
-        # The outcomes of this hold's fenced transactions. Several threads may run such transactions.
-        self._commits: set[Commit] = set()
-        self.has_finished = False  # Whether the `with` block has ended without an exception.
-        self._has_refused = False  # Whether LockLost was raised in the work, which may have caught it and continued.
-        self.may_have_stopped = False  # Whether the work got another reason to stop early, as from is_valid().
-        self.lacks_time = False  # Whether the latest is_valid() that asked for some time was false.
+        self.record = WorkRecord()
+        self.was_released_in_time = False  # Whether the program has released the lock before any loss.
         self.unused_fence = ""  # The mistake, if the work has dropped a fence without running it.
-        # The fenced transactions that are still open, and can therefore still commit.
-        self.open_fences: set[object] = set()
 
     def claim_lease_id(self, requests: list[Hold]) -> None:
         """Adds this request to `requests`, or raises LockTimeout if an earlier one is still using the lease ID.
@@ -117,6 +109,7 @@ class Hold(Query):
             lib.fl_release(self.result, None)
             return
         cause = self.cause
+        self.was_released_in_time = cause is None
         is_eager = cause is None and may_block()
         call = self._start_release(is_eager, is_awaited=not blocks and cause is None)
         is_released = is_eager and call.is_set and call.info.code == 0
@@ -124,15 +117,9 @@ class Hold(Query):
         # free a name sooner.
         if not is_released and (cause is None or cause.name == "no_progress" or self._outlasts_loss):
             yield call
-        is_lost = cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost)
-        if is_lost or self.lacks_time:
-            is_whole = self.has_finished and not (self.open_fences or self._has_refused or self.may_have_stopped)
-            lost = self.lost(cause, otherwise="the lock was lost before its release" if is_lost else _LACKS_TIME)
-            if is_whole and self.commit == "committed":
-                raise LostAfterCommit(f"{lost}, but the fenced work is committed: do not repeat it", cause=lost.cause)
-            if self.has_finished:  # The work ran to its end, so it may have written without a fence.
-                lost.commit = "committed" if self.commit == "committed" else "unknown"
-            raise lost
+        if cause is not None or call.info.code < 0 and isinstance(error_from(call.info), LockLost):
+            self.was_released_in_time = False
+            raise self.lost(cause, otherwise="the lock was lost before its release")
         if self.is_lease:  # Report a failure, because the release of a lease is not retried in the background.
             call.check()
 
@@ -188,43 +175,20 @@ class Hold(Query):
 
     @property
     def has_met_loss(self) -> bool:
-        """Whether the lock was lost or its work has seen LockLost. In either case, the work may have stopped halfway.
-        """
-        return self._has_refused or self.cause is not None
+        """Whether the lock was lost or its work has ended with LockLost. The work may then have stopped halfway."""
+        return self.record.was_interrupted or self.cause is not None
 
     def lost(self, cause: LostCause | None = None, otherwise: str = "the lease expired") -> LockLost:
         cause = cause or self.cause
-        return self.report(LockLost(f"{self.name}: {cause or otherwise}", cause=cause, commit=self.commit))
+        return self.record.add_to(LockLost(f"{self.name}: {cause or otherwise}", cause=cause, commit="not_committed"))
 
-    def report(self, lost: LockLost) -> LockLost:
-        """Records that `lost` reaches this hold's work, and adds this hold's commit status to it. Returns `lost`.
-
-        Call it for every LockLost that reaches the work, even one that concerns another lock.
-        """
-        self._has_refused = True
-        lost.commit = max(lost.commit, self.commit, key=get_args(Commit).index)
-        return lost
-
-    @property
-    def commit(self) -> Commit:
-        """Whether a fenced transaction has committed under this hold.
-
-        If the work used no fence, the answer is "unknown", because the hold cannot see its writes.
-        """
-        if not self.open_fences and self._commits == {"not_committed"}:
-            return "not_committed"
-        return "committed" if "committed" in self._commits else "unknown"
-
-    def note(self, commit: Commit) -> None:
-        self._commits.add(commit)
-
-    def join(self, transaction: object = None) -> None:
-        """Records a claim in a transaction that the application manages, and that can still commit or roll back.
-
-        The transaction counts as open until its commit is reported. `transaction` is None if nothing will report it.
-        """
-        self.note("unknown")
-        self.open_fences.add(transaction)
+    def used_after_release(self) -> LockLost:
+        if not self.was_released_in_time:
+            return self.lost(otherwise="the lock was lost before its release")
+        mistake = self.record.add_to(LockLost(f"{self.name}: your program has already released this lock. Do this "
+                                              "work inside its `with` block, or before release()"))
+        mistake._is_mistake = True
+        return mistake
 
     def refuse_unused_fence(self) -> None:
         if self.unused_fence:

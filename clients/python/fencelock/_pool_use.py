@@ -1,5 +1,4 @@
 """Refuses a fenced block that takes another connection from its SQLAlchemy engine, and ignores the fenced one."""
-import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -8,7 +7,6 @@ from typing import Any
 
 from ._context import WorkVariable
 from ._errors import FenceError
-from ._fence import FenceWarning
 
 
 @dataclass(eq=False)
@@ -26,8 +24,7 @@ def expecting_use(connection: Any) -> Iterator[None]:
     """Raises FenceError if the block runs statements through the pool of `connection`, but none on `connection`.
 
     Use it for a connection that the work can get only from `with fenced(...) as`. A block that runs no statement at all
-    is correct, for example if its batch is empty. But it looks the same as one that has used another engine or thread,
-    so it gets a warning.
+    is correct, for example if its batch is empty.
     """
     def note_use(*_: Any) -> None:
         block.has_used_connection = True
@@ -50,9 +47,6 @@ def expecting_use(connection: Any) -> Iterator[None]:
                          "protected: use the connection or session from `with fenced(...) as`. If you use only its "
                          "driver's cursor, also execute `SELECT 1` through SQLAlchemy",
                          reason="OTHER_CONNECTION")
-    if not block.has_used_connection:
-        warnings.warn("your code did not use the connection or session from `with fenced(...) as`: statements on "
-                      "other connections are not protected", FenceWarning)
 
 
 def _note_statement(*arguments: Any) -> None:

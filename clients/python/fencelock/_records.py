@@ -1,13 +1,15 @@
 """Shared code for the fences that store the token in the protected record: an S3 object, a MongoDB document or a
 DynamoDB item.
 """
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 from . import _fence
-from ._errors import FenceError, InvalidArgument
-from ._fence import Grant, claims_of, holds_of, note_joined
+from ._errors import FenceError, InvalidArgument, LockLost
+from ._fence import Grant, claims_of, holds_of
 from ._fence_sending import Claim
+from ._work_record import with_enclosing
 
 TOKEN = "fencelock_token"
 _NEEDS_THREAD = "this fence needs a synchronous driver: in asynchronous code, use one inside asyncio.to_thread()"
@@ -30,8 +32,26 @@ def writer_claims(lock: Grant, resource: str | None) -> list[Claim]:
         if claim.is_shared:
             raise InvalidArgument(f"{claim.resource}: holders of a shared lock would invalidate each other's tokens; "
                                   "use an exclusive lock", field="lock")
-    note_joined(holds_of(lock))
     return claims
+
+
+@contextmanager
+def reporting(lock: Grant) -> Iterator[None]:
+    """Makes a refusal by the store cover the earlier work under `lock`."""
+    try:
+        yield
+    except LockLost as lost:
+        for hold in holds_of(lock):
+            hold.record.note_failure(lost)
+        raise
+
+
+def note_write(lock: Grant) -> None:
+    """Call it before a write is sent. Even a refused write may have been applied, because drivers repeat a request
+    whose answer is lost. A claim alone changes none of the program's data.
+    """
+    for record in with_enclosing(hold.record for hold in holds_of(lock)):
+        record.note("unknown")
 
 
 def confirm_claim(lock: Grant, claim: Claim) -> None:

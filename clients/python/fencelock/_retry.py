@@ -3,8 +3,8 @@ import re
 import traceback
 from typing import Any
 
-from ._errors import Error, FenceError, LockLost, errors_in
-from ._fence_stores import MYSQL, POSTGRESQL, unwrapped
+from ._errors import Error, FenceError, LockLost, errors_in, unwrapped
+from ._fence_stores import MYSQL, POSTGRESQL
 from ._fenced import kinds_of
 from ._records import aws_code
 
@@ -68,21 +68,26 @@ _AWS_CODES = ("RequestTimeout", "ThrottlingException", "ProvisionedThroughputExc
               "TransactionConflictException")
 
 
-def is_retryable(error: BaseException) -> bool:
+def is_retryable(error: BaseException, *, after_commit: bool = False) -> bool:
     """Returns whether you can retry fenced work after this error, with a new lock and a new transaction. It is true
     if the lock was lost, the claim timed out, the database aborted the transaction or is read-only, a connection
     failed, or MongoDB, S3 or DynamoDB is unavailable.
 
-    The failed attempt may have committed, so retry only work that checks whether it is already done. Limit the
-    number of attempts, and wait between them."""
-    return all(map(_is_transient, errors_in(error)))
+    For a lost lock, it is false if a fence has committed or still may, or if the block ran to its end. Pass
+    after_commit=True to retry such work too.
+
+    A connection can also break just after a commit, so retry only work that checks whether it is already done. Limit
+    the number of attempts, and wait between them."""
+    return all(_is_transient(each, after_commit) for each in errors_in(error))
 
 
-def _is_transient(error: BaseException) -> bool:
-    for each in unwrapped(error):
-        if isinstance(each, Error):
-            return isinstance(each, LockLost) or (isinstance(each, FenceError)
-                                                  and each.reason in ("BLOCKED", "OUTDATED_READ"))
+def _is_transient(error: BaseException, after_commit: bool) -> bool:
+    chain = unwrapped(error)
+    if isinstance(ours := next((each for each in chain if isinstance(each, Error)), None), LockLost):
+        return ours._is_retryable(after_commit)
+    for each in chain:
+        if each is ours:
+            return isinstance(each, FenceError) and each.reason in ("BLOCKED", "OUTDATED_READ")
         if _has_ended_transaction(each) or _is_failed_connect_of_asyncpg(each) or _is_outage_of_record_store(each):
             return True
     return False

@@ -1,7 +1,7 @@
 """Explains why a store has refused a token (see docs/reference/stores.md#tokens-of-another-cluster)."""
 import re
 
-from ._fence_stores import unwrapped
+from ._errors import unwrapped
 
 # A stored token that is this much higher than ours probably comes from another cluster. The tokens of clusters that
 # started ten seconds apart differ by this much, whereas one busy cluster needs many minutes to advance so far.

@@ -11,7 +11,8 @@ from typing import Any
 from ._errors import InvalidArgument
 from ._fence import Grant
 from ._fence_sending import Claim
-from ._records import TOKEN, aws_code, completed, confirm_claim, require_highest, token_of, writer_claim
+from ._records import (TOKEN, aws_code, completed, confirm_claim, note_write, reporting, require_highest, token_of,
+                       writer_claim)
 
 __all__ = ["claim", "put", "update", "delete"]
 
@@ -20,7 +21,7 @@ def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> dict[str, Any]:
     """Records the lock's token in the DynamoDB item with this key, and creates the item if necessary. Returns the
     item's other attributes. Raises LockLost if the item already has a higher token."""
     own = _item_claim(table, lock, key)
-    response = _send(table, own, key, lambda: table.update_item(
+    response = _send(table, lock, own, key, lambda: table.update_item(
         Key=key, UpdateExpression=f"SET {TOKEN} = :token", ExpressionAttributeValues={":token": own.token},
         ConditionExpression=f"attribute_not_exists({TOKEN}) OR {TOKEN} <= :token", ReturnValues="ALL_NEW"))
     confirm_claim(lock, own)
@@ -33,7 +34,8 @@ def put(table: Any, lock: Grant, key: Mapping[str, Any], item: Mapping[str, Any]
     own = _item_claim(table, lock, key)
     if any(item.get(name, value) != value for name, value in key.items()):
         raise InvalidArgument(f"the item's key differs from {key}", field="item")
-    return _send(table, own, key,
+    note_write(lock)
+    return _send(table, lock, own, key,
                  lambda: table.put_item(Item={**item, **key, TOKEN: own.token}, **_with_check(own, options)))
 
 
@@ -43,7 +45,8 @@ def update(table: Any, lock: Grant, key: Mapping[str, Any], **options: Any) -> A
     own = _item_claim(table, lock, key)
     if TOKEN in options.get("UpdateExpression", "") or TOKEN in options.get("ExpressionAttributeNames", {}).values():
         raise InvalidArgument(f"only a claim may change {TOKEN}", field="UpdateExpression")
-    return _send(table, own, key, lambda: table.update_item(Key=key, **_with_check(own, options)))
+    note_write(lock)
+    return _send(table, lock, own, key, lambda: table.update_item(Key=key, **_with_check(own, options)))
 
 
 def delete(table: Any, lock: Grant, key: Mapping[str, Any], **options: Any) -> Any:
@@ -75,7 +78,7 @@ def _with_check(own: Claim, options: dict[str, Any]) -> dict[str, Any]:
     return {**options, "ConditionExpression": check, "ExpressionAttributeValues": values}
 
 
-def _send(table: Any, own: Claim, key: Mapping[str, Any], request: Callable[[], Any]) -> Any:
+def _send(table: Any, lock: Grant, own: Claim, key: Mapping[str, Any], request: Callable[[], Any]) -> Any:
     """Sends a request, and converts a failed token check into our own error. If only the caller's condition fails,
     boto3's error is passed on.
     """
@@ -83,5 +86,6 @@ def _send(table: Any, own: Claim, key: Mapping[str, Any], request: Callable[[], 
         return completed(request())
     except Exception as error:
         if aws_code(error) == "ConditionalCheckFailedException":
-            require_highest(own, token_of(table.get_item(Key=key, ConsistentRead=True).get("Item", {})))
+            with reporting(lock):
+                require_highest(own, token_of(table.get_item(Key=key, ConsistentRead=True).get("Item", {})))
         raise

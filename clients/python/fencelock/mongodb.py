@@ -13,7 +13,8 @@ from typing import Any
 from ._errors import Error, FenceError, InvalidArgument
 from ._fence import Grant
 from ._fence_sending import Claim
-from ._records import TOKEN, completed, confirm_claim, require_highest, token_of, unclaimed, writer_claim, writer_claims
+from ._records import (TOKEN, completed, confirm_claim, note_write, reporting, require_highest, token_of, unclaimed,
+                       writer_claim, writer_claims)
 
 __all__ = ["claim", "update", "replace", "delete", "claim_resource"]
 
@@ -27,7 +28,8 @@ def claim(collection: Any, lock: Grant, document_id: Any) -> dict[str, Any]:
     """Records the lock's token in the document, and creates the document if necessary. Returns the document without
     Fencelock's own fields. Raises LockLost if the document already has a higher token."""
     own = _document_claim(collection, lock, document_id)
-    document = _claim(collection, own, document_id)
+    with reporting(lock):
+        document = _claim(collection, own, document_id)
     confirm_claim(lock, own)
     return {name: value for name, value in document.items() if name not in (TOKEN, _CHECKS)}
 
@@ -41,13 +43,13 @@ def update(collection: Any, lock: Grant, document_id: Any, changes: Mapping[str,
                               field="changes")
     if any(TOKEN in fields for fields in changes.values()) or TOKEN in changes.get("$rename", {}).values():
         raise InvalidArgument(f"only a claim may change {TOKEN}", field="changes")
-    _update(collection, _document_claim(collection, lock, document_id), document_id, changes)
+    _update(collection, lock, _document_claim(collection, lock, document_id), document_id, changes)
 
 
 def replace(collection: Any, lock: Grant, document_id: Any, document: Mapping[str, Any]) -> None:
     """Replaces a document that you have claimed, and keeps its token. Raises LockLost if your token is stale."""
     own = _document_claim(collection, lock, document_id)
-    _update(collection, own, document_id, {**document, TOKEN: own.token}, replaces=True)
+    _update(collection, lock, own, document_id, {**document, TOKEN: own.token}, replaces=True)
 
 
 def delete(collection: Any, lock: Grant, document_id: Any) -> None:
@@ -61,9 +63,10 @@ def claim_resource(database: Any, lock: Grant, session: Any, *, resource: str | 
 
     If the token is stale, it raises LockLost, and the transaction cannot commit. The token is recorded under
     `resource`, or by default under each of the lock's names."""
-    with _fences(database, session) as fences:
+    with _fences(database, session) as fences, reporting(lock):
         for own in writer_claims(lock, resource):
             _claim(fences, own, own.resource, session)
+    note_write(lock)  # The application commits this transaction.
 
 
 def _document_claim(collection: Any, lock: Grant, document_id: Any) -> Claim:
@@ -112,11 +115,13 @@ def _claim(collection: Any, own: Claim, document_id: Any, session: Any = None) -
     return document
 
 
-def _update(collection: Any, own: Claim, document_id: Any, changes: Mapping[str, Any], *,
+def _update(collection: Any, lock: Grant, own: Claim, document_id: Any, changes: Mapping[str, Any], *,
             replaces: bool = False) -> None:
     collection = _on_majority(collection)
     write = collection.replace_one if replaces else collection.update_one
     by_id: dict[str, Any] = {"_id": {"$eq": document_id}}
+    note_write(lock)
     if not completed(write({**by_id, TOKEN: own.token}, changes)).matched_count:
         seen = token_of(collection.find_one(by_id, {TOKEN: True}) or {})
-        raise own.lost(seen) if seen > own.token else unclaimed(own)
+        with reporting(lock):
+            raise own.lost(seen) if seen > own.token else unclaimed(own)

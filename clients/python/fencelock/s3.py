@@ -18,7 +18,7 @@ from urllib.parse import quote, urlencode
 
 from ._errors import FenceError, InvalidArgument, Unavailable
 from ._fence import Grant
-from ._records import TOKEN, aws_code, completed, confirm_claim, require_highest, writer_claim
+from ._records import TOKEN, aws_code, completed, confirm_claim, note_write, reporting, require_highest, writer_claim
 
 __all__ = ["claim", "write", "delete", "read"]
 
@@ -45,7 +45,8 @@ def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = Fals
     for _ in range(_ATTEMPTS_MAX):
         version = target.get()
         if version.token > own.token:
-            raise own.lost(version.token)
+            with reporting(lock):
+                raise own.lost(version.token)
         if version.data and not version.token and not adopt:
             raise FenceError(f"{target} has no token yet. A claim would insert the token as the object's first line: "
                              "pass adopt=True if every program that reads the object expects that "
@@ -66,7 +67,9 @@ def write(client: Any, lock: Grant, bucket: str, key: str, data: bytes | str, **
     content = data.encode() if isinstance(data, str) else data
     for _ in range(_ATTEMPTS_MAX):
         version = target.get(Range="bytes=0-63")  # This range is long enough for the first line, which has the token.
-        require_highest(own, version.token)
+        with reporting(lock):
+            require_highest(own, version.token)
+        note_write(lock)
         if target.put(own.token, content, version.condition(), target.properties(version)):
             return
     raise target.contended()

@@ -310,7 +310,7 @@ class Threads(Strict):
         database = sqlite3.connect(":memory:")
         self.addCleanup(database.close)
         database.executescript(output(TOOL, "fence", "sqlite"))
-        with self.assertRaises(fencelock.LostAfterCommit), lock as hold:
+        with self.assertRaises(fencelock.LockLost), lock as hold:
             with fencelock.fenced(database, hold):
                 database.execute("SELECT 1")
             self.node.lose(self.name)
@@ -323,7 +323,7 @@ class Threads(Strict):
             frame.f_trace_opcodes = True
             if event == "opcode":
                 if n_instructions == position:
-                    commits.append(other(hold.note, "committed"))
+                    commits.append(other(hold.record.note, "committed"))
                     futures.wait(commits, 0.1)  # note() may use a mutex
                 n_instructions += 1
             return trace
@@ -337,7 +337,7 @@ class Threads(Strict):
                     hold, = holds_of(lock)
                     sys.settrace(trace)
                     try:
-                        hold.note(own)
+                        hold.record.note(own)
                     finally:
                         sys.settrace(tracer)
                     if not commits:

@@ -115,20 +115,6 @@ class Lead(Case):
             asyncio.run(self.connect(fencelock.aio.Client).lead(self.name, work))
         self.assertEqual(self.tokens(), [])
 
-    def test_a_lack_of_time_excuses_no_error_of_the_work(self):
-        errors = [SystemExit("the error was excused"), ValueError()] * 2
-
-        def work(lock, _stop):
-            self.assertFalse(lock.is_valid(36000))
-            raise errors.pop()
-
-        async def coroutine(lock):
-            work(lock, None)
-
-        self.assertRaises(ValueError, self.client.lead, self.name, work)
-        errors.pop()
-        self.assertRaises(ValueError, asyncio.run, self.connect(fencelock.aio.Client).lead(self.name, coroutine))
-
     def test_a_standby_refuses_work_that_could_never_run(self):
         async def coroutine(_lock, _stop):
             pass

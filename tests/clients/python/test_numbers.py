@@ -36,7 +36,8 @@ class Numbers(Case):
         for span in history.complete_for, history.losses_complete_for:
             self.assertTrue(PAUSE / 2 < span < time.monotonic() - self.start + 10, span)
         self.assertAlmostEqual(found.holders[0].lease_left, 25 * HOUR, delta=HOUR / 2)
-        self.assertEqual((lease.is_valid(20 * HOUR), lease.is_valid(timedelta(hours=25))), (True, False))
+        lease.check(20 * HOUR)
+        self.assertRaises(fencelock.LockLost, lease.check, timedelta(hours=25))
 
     def test_a_time_or_count_beyond_32_bits_does_not_wrap(self):
         for option in "wait", "max_hold", "min_hold", "lease":

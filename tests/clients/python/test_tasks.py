@@ -103,22 +103,11 @@ class Tasks(Case, unittest.IsolatedAsyncioTestCase):
                     raise KeyError
 
     async def test_a_block_speaks_for_the_losses_in_a_group(self):
-        inner, other = fencelock.LostAfterCommit("inner"), KeyError()
-        lost = fencelock.LockLost("inner", commit="not_committed")
-        with self.assertRaises(ExceptionGroup) as caught:
+        lost, wrapped = (fencelock.LockLost("inner", commit="not_committed") for _ in range(2))
+        with self.assertRaises(ExceptionGroup):
             async with self.lock:
-                raise ExceptionGroup("tasks", [other, lost, ExceptionGroup("their tasks", [inner])])
-        *others, nested = caught.exception.exceptions
-        self.assertEqual((others, lost.commit), ([other, lost], "unknown"))
-        self.assertEqual([(type(each), each.commit, each.__cause__) for each in nested.exceptions],
-                         [(fencelock.LockLost, "committed", inner)])
-
-    async def test_the_block_of_an_election_has_not_finished_with_an_inner_block(self):
-        with self.assertRaisesRegex(fencelock.LockLost, "cut short"), self.client.election(self.name):
-            raise fencelock.LostAfterCommit("inner")
-        with self.assertRaisesRegex(fencelock.LockLost, "cut short"):
-            async with self.aio.election(self.name):
-                raise fencelock.LostAfterCommit("inner")
+                raise ExceptionGroup("tasks", [KeyError(), lost, ExceptionGroup("their tasks", [KeyError(wrapped)])])
+        self.assertEqual((lost.commit, wrapped.commit), ("unknown", "unknown"))
 
     async def test_closing_waits_for_the_clean_up_of_cancelled_work(self):
         rival = self.connect(fencelock.aio.Client).lock(self.name, wait=0.3)

@@ -271,10 +271,10 @@ class Decorator(Case):
             self.assertRaisesRegex(TypeError, "after the release.*`with client.lock", view, respond(c for c in "ab"))
             self.assertIs(view(finished := respond(["a", "b"])), finished)
 
-    def test_a_future_of_a_pool_is_refused_and_cancelled_unless_it_is_done(self):
+    def test_a_future_of_a_pool_is_refused_unless_it_is_done_and_never_cancelled(self):
         pending, done, view = Future(), Future(), self.client.locked(self.name)(lambda future: future)
         self.assertRaisesRegex(TypeError, "after the release", view, pending)
-        self.assertTrue(pending.cancelled())
+        self.assertFalse(pending.cancelled())
         done.set_result(None)
         self.assertIs(view(done), done)
 
@@ -284,7 +284,8 @@ class Values(Case):
         minute = timedelta(minutes=1)
         with fencelock.Client([self.node.endpoints] * 2, ttl=10 * minute, timeout="60") as client:
             with client.lock(self.name, wait=minute, max_hold=minute) as lock:
-                self.assertEqual((lock.is_valid(10 * minute), lock.is_valid(minute)), (False, True))
+                lock.check(minute)
+                self.assertRaises(fencelock.LockLost, lock.check, 10 * minute)
 
     def test_wrong_arguments_are_named(self):
         def acquire(name="a", **options):

@@ -88,6 +88,19 @@ class HelperTests:
             with client.lock_all(names, **options) as held:
                 self.assertRaisesRegex(fencelock.InvalidArgument, text, self.claim, invoice, held)
 
+    def test_a_refusal_can_be_repeated_until_a_write_was_sent(self):
+        node, taken = self.enterContext(fencelock.testing.Node()), next(invoices)
+        client = self.enterContext(fencelock.Client(node.endpoints, ttl=600, timeout=60))
+        self.claim(taken, 2**52)
+        for steps, is_retryable in ([], True), ([self.claim], True), ([self.claim, self.write], False):
+            invoice, held = next(invoices), client.lock("a").acquire()
+            for step in steps:
+                step(invoice, held)
+            with self.assertRaises(fencelock.LockLost) as caught:
+                self.claim(taken, held)
+            held.release()
+            self.assertEqual(fencelock.is_retryable(caught.exception), is_retryable, steps)
+
     def test_the_example(self):
         (example,) = texts.examples(self.heading, "python")
         names = {"fencelock": fencelock, **self.example_names}

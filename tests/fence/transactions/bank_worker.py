@@ -26,7 +26,7 @@ def work(worker, n_accounts, database):
     connection, client = psycopg2.connect(database), fencelock.Client(ttl=5)
     while True:
         accounts, was_paused, result = random.sample(range(n_accounts), 2), False, "refused"
-        with contextlib.suppress(fencelock.LockLost, fencelock.LostAfterCommit, fencelock.Unavailable):
+        with contextlib.suppress(fencelock.LockLost, fencelock.Unavailable):
             with client.lock_all([f"account/{i}" for i in accounts], wait=3600) as lock:
                 if was_paused := bool(pauses and pauses.pop()):
                     signal.raise_signal(signal.SIGSTOP)

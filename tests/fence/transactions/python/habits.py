@@ -611,8 +611,8 @@ def work_that_uses_the_pool_instead_of_its_connection_is_refused(driver, _, lock
         with expect.assertRaises(LockLost) as caught:
             lock.check(10 ** 6)
         expect.assertNotEqual(caught.exception.commit, "not_committed")
-        with warns("did not use"), fenced(source, lock):
-            pass  # an empty batch, which looks the same as work on another engine
+        with fenced(source, lock):
+            pass  # an empty batch
         with fenced(source, lock) as given:
             read_through_the_pool()
             given.execute(select)

@@ -179,7 +179,7 @@ def a_commit_that_both_the_server_and_pgbouncer_refuse_is_retryable(*_):
 
 @habit("sqlite3")
 def of_our_errors_only_a_loss_and_a_blocked_claim_are_retryable(*_):
-    lost, finished = fencelock.LockLost(), fencelock.LostAfterCommit()
+    lost, finished = fencelock.LockLost(), fencelock.LockLost(commit="committed")
     finished.__cause__ = lost
     for error in lost, fencelock.FenceError(reason="BLOCKED"), ExceptionGroup("tasks", [lost]):
         expect.assertTrue(is_retryable(error), error)

@@ -4,6 +4,7 @@ import contextlib
 import hashlib
 import json
 import sys
+import threading
 import traceback
 import types
 
@@ -24,18 +25,20 @@ class Thrown(Exception):
     pass
 
 
+class Wrapped(Exception):
+    pass
+
+
 def outcome_of(call, *arguments):
     try:
         result = call(*arguments)
         return "ok" if result is None else result
     except Thrown:
         return "thrown"
-    except fencelock.LockLost as lost:
-        Player.latest_loss = lost
+    except (fencelock.LockLost, Wrapped) as error:
+        Player.latest_error = error
+        Player.latest_loss = error.__cause__ if isinstance(error, Wrapped) else error
         return "lost"
-    except fencelock.LostAfterCommit as lost:
-        Player.latest_loss = lost
-        return "lost after commit"
     except fencelock.InvalidArgument as error:
         return f"invalid {error.field}"
     except fencelock.FenceError as error:
@@ -52,7 +55,7 @@ def seconds(wait):
 class Player:
     def __init__(self):
         self.clients, self.locks, self.driver, self.objects = {}, {}, None, {}
-        self.claimed = []
+        self.claimed, self.signals = [], {}
 
     def serve(self):
         for line in sys.stdin:
@@ -61,6 +64,8 @@ class Player:
                 return
             if command == "throw":
                 raise Thrown()
+            if command == "rethrow" and fields:
+                raise Wrapped() from self.latest_loss
             if command == "rethrow":
                 raise self.latest_loss
             print(outcome_of(getattr(self, command), *fields), flush=True)
@@ -83,11 +88,12 @@ class Player:
         return self.locks[key].token
 
     def block(self, key, name, _retried=""):
-        with self.clients["a"].lock(name, wait=60) as self.locks[key]:
+        signal = self.signals[key] = threading.Event()
+        with self.clients["a"].lock(name, wait=60, on_lost=lambda _: signal.set()) as self.locks[key]:
             self.work()
 
-    def check(self, key):
-        self.locks[key].check()
+    def check(self, key, need=0):
+        self.locks[key].check(int(need) / 1000)
 
     def grant(self, key, name, token):
         self.locks[key] = types.SimpleNamespace(name=name, token=int(token))
@@ -99,10 +105,14 @@ class Player:
         return self.locks[key].token
 
     def await_loss(self, key):
-        wait_for(lambda: not self.locks[key]._hold.remaining, "the loss")  # a public read would tell the work
+        wait_for(lambda: not self.locks[key].is_valid(), "the loss")
 
-    def has_time(self, key):
-        return int(self.locks[key].remaining > 0)
+    def await_signal(self, key):
+        assert self.signals[key].wait(60)
+
+    def log(self, key):
+        lock = self.locks[key]
+        repr([lock, lock.token, lock.name, lock.members, lock.slots, lock.remaining, lock.is_valid(), lock.lost_cause])
 
     def is_valid(self, key):
         return int(self.locks[key].is_valid())
@@ -112,6 +122,9 @@ class Player:
 
     def last_commit(self):
         return self.latest_loss.commit
+
+    def last_retry(self):
+        return "".join(f"{fencelock.is_retryable(self.latest_error, after_commit=option):d}" for option in (0, 1))
 
     def last_refusal(self):
         return str(self.latest_refusal)

@@ -18,8 +18,8 @@ class Command(BaseCommand):
         for payout_id in Payout.objects.filter(state__in=["open", "sending"]).values_list("id", flat=True):
             try:
                 pay_out(payout_id)
-            except (fencelock.LockTimeout, fencelock.LostAfterCommit):
-                pass  # another replica has this payout, or the work has finished
+            except fencelock.LockTimeout:
+                pass  # another replica has this payout
             except Exception:
                 log.exception("payout %d failed", payout_id)
                 failed.append(payout_id)

@@ -1,0 +1,84 @@
+"""Records the fences of the work under a lock. After a loss, they decide whether that work may be repeated."""
+from collections.abc import Iterable
+from typing import Any, get_args
+
+from ._context import WorkVariable
+from ._errors import Commit, LockLost, losses_in
+
+# The record of the latest block that has begun in this thread or task. It links to the blocks around it.
+_latest: WorkVariable[WorkRecord | None] = WorkVariable("fencelock.latest_block", default=None)
+
+
+class WorkRecord:
+    """The fences that were given a lock, or that ran inside its block. Several threads may run them."""
+
+    def __init__(self) -> None:
+        self._commits: set[Commit] = set()
+        self.open_fences: set[object] = set()  # The fenced transactions that can still commit.
+        self.has_finished = False  # Whether the block has ended without an exception.
+        self.was_interrupted = False  # Whether a LockLost has ended the work, or one of its fences.
+        self._is_block_running = False
+        self._outer: WorkRecord | None = None
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A LockLost that is pickled takes its records along, but not their connections."""
+        return {**vars(self), "open_fences": {None} if self.open_fences else set(), "_outer": None}
+
+    def begin_block(self) -> None:
+        self._outer, self._is_block_running = _running(_latest.get()), True
+        _latest.set(self)
+
+    def end_block(self, has_finished: bool) -> None:
+        self._outer, self._is_block_running = _running(self._outer), False
+        self.has_finished = has_finished
+
+    def note(self, commit: Commit) -> None:
+        self._commits.add(commit)
+
+    def join(self, transaction: object = None) -> None:
+        """Records a claim in a transaction that the application manages, and that can still commit or roll back.
+
+        The transaction counts as open until its commit is reported. `transaction` is None if nothing will report it.
+        """
+        self.note("unknown")
+        self.open_fences.add(transaction)
+
+    @property
+    def may_be_done(self) -> bool:
+        """Whether a fence has committed or still may, or the block has run to its end."""
+        return self.has_finished or bool(self.open_fences) or not self._commits <= {"not_committed"}
+
+    @property
+    def commit(self) -> Commit:
+        """Work that has used no fence, or has run to its end, may have written without one, so it is "unknown"."""
+        if self._commits and not self.may_be_done:
+            return "not_committed"
+        return "committed" if "committed" in self._commits else "unknown"
+
+    def add_to(self, lost: LockLost) -> LockLost:
+        """Makes `lost`, which may concern another lock, cover this work too. Returns `lost`."""
+        lost.commit = max(lost.commit, self.commit, key=get_args(Commit).index)
+        lost._records = lost._records | {self}
+        return lost
+
+    def note_failure(self, error: BaseException | None) -> None:
+        """Call it for an error that ends the work, or one of its fences."""
+        for lost in losses_in(error):
+            self.was_interrupted = True
+            self.add_to(lost)
+
+
+def _running(record: WorkRecord | None) -> WorkRecord | None:
+    """Skips blocks that have ended: a task can outlive the blocks whose context it has inherited."""
+    while record is not None and not record._is_block_running:
+        record = record._outer
+    return record
+
+
+def with_enclosing(given: Iterable[WorkRecord]) -> set[WorkRecord]:
+    """Returns the records that count a fence: those of its locks, and those of the blocks in which it runs."""
+    records, record = set(given), _latest.get()
+    while record := _running(record):
+        records.add(record)
+        record = record._outer
+    return records
