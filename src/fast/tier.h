@@ -93,6 +93,8 @@ struct fl_fast_handler {
     /* Each time that Redis refuses a renewal with a permanent error. Must not call the tier. May be
      * NULL. */
     void (*on_renewal_refused)(struct fl_fast_hold *hold, const char *why);
+    /* Reads the clock again, for an owner whose other threads read `until_ms`. May be NULL. */
+    uint64_t (*now_ms)(void);
     /* For a successful fl_fast_scan(), instead of on_acquired. */
     void (*on_scanned)(struct fl_fast_hold *hold, const struct fl_fast_page *page);
     /* The last callback, called once. The owner may free the hold. */

@@ -100,16 +100,21 @@ static void report_loss(struct fl_tier *tier, struct fl_fast_hold *hold,
 static void renewed(struct fl_tier *tier, struct fl_fast_hold *hold,
                     const struct fl_fast_reply *reply, uint64_t now_ms)
 {
+    uint64_t until_ms = hold->until_ms;
+
     if (reply->type != FL_FAST_REPLY_OURS) {
         report_loss(tier, hold, reply, now_ms);
         return;
     }
     /* A renewal that arrives after the lease has ended does not revive the lock. The tick after
      * this response reports the loss. */
-    if (now_ms >= hold->until_ms)
+    if (now_ms >= until_ms)
         return;
     hold->until_ms = lease_end_ms(hold);
-    fl_tier__schedule_renewal(tier, hold);
+    if (hold->handler->now_ms != NULL && hold->handler->now_ms() >= until_ms)
+        hold->until_ms = until_ms; /* this thread has stalled since `now_ms` */
+    else
+        fl_tier__schedule_renewal(tier, hold);
 }
 
 /* Continues after the command that leaves the server's queue. It is called even if that command has

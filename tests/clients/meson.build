@@ -88,6 +88,12 @@ if not is_macos
         env: rig_environment,
         depends: [shared_module('suspended', 'conformance/suspended.c'), c_interpreter, fencelock_tool, fencelockd],
         suite: 'clients', protocol: 'exitcode', timeout: 300)
+    test('stalled_renewal', python,
+        args: [files('conformance/stalled_renewal.py'),
+            executable('stalled_renewal', 'conformance/stalled_renewal.c', dependencies: fencelock_dep)],
+        env: rig_environment,
+        depends: [fencelock_tool, fencelockd],
+        suite: 'clients', protocol: 'exitcode', timeout: 300)
 endif
 foreach name : ['lost_zone', 'lost_neighbours']
     test(name, python,

@@ -231,6 +231,7 @@ static void acquire_at_redis(struct fl_cluster *cluster, struct fl_direct_hold *
                                                    .on_released = on_released,
                                                    .on_lost = on_lost,
                                                    .on_renewal_refused = on_renewal_refused,
+                                                   .now_ms = fl_client_now_ms,
                                                    .on_done = on_done};
     struct fl_service *service = cluster->service;
     struct fl_direct *direct = cluster->direct;
