@@ -1,6 +1,6 @@
 /* stalled_renewal strict|fast|lease N: the library's thread stalls beyond the lock's deadline, just
- * after its Nth look at the clock. Prints "revived" if the lock was invalid then and is valid
- * later, "lost" if it stays invalid, and "idle" if the thread has not looked that often. */
+ * after its Nth look at the clock. Prints "lost" if the release reports that loss, "revived"
+ * if it does not, and "idle" if the thread has not looked that often. */
 #include <fencelock/fencelock.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -42,7 +42,7 @@ int main(int argc, char **argv)
     struct fl_error_info error;
     struct fl_client *client;
     struct fl_lock *lock;
-    bool is_revived = false;
+    bool is_stalled;
     char name[64];
 
     if (argc != 3)
@@ -64,11 +64,9 @@ int main(int argc, char **argv)
         (void)fl_extend(lock, 10 * TTL_MS, nullptr);
     for (int i = 0; i < TTL_MS / 10 && !has_stalled; i++)
         usleep(10'000);
-    for (int i = 0; i < 30 && has_stalled; i++) {
-        usleep(10'000);
-        is_revived |= fl_lock_valid(lock, 0);
-    }
-    puts(is_revived ? "revived" : has_stalled ? "lost" : "idle");
+    is_stalled = has_stalled;
+    usleep(300'000); /* until the library has continued */
+    puts(!is_stalled ? "idle" : fl_release(lock, nullptr) == FL_E_LOST ? "lost" : "revived");
     fflush(stdout);
     _exit(0);
 }
