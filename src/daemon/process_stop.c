@@ -242,19 +242,29 @@ static void *await_signal(void *signals)
     exit_immediately(number);
 }
 
-/* The main thread closes the store, and hears nothing while that waits for a disk that hangs. */
-static void leave_signals_to_thread(void)
+static pthread_t signal_thread;
+
+static void pass_to_signal_thread(int number)
+{
+    pthread_kill(signal_thread, number);
+}
+
+/* The main thread closes the store, and hears nothing while that waits for a disk that hangs. Any
+ * thread of libuv's pool may get the next signal, so a handler passes it on. */
+static void leave_signals_to_thread(struct process *p)
 {
     static sigset_t signals;
-    pthread_t thread;
+    const struct sigaction action = {.sa_handler = pass_to_signal_thread, .sa_flags = SA_RESTART};
 
     sigemptyset(&signals);
     for (size_t i = 0; i < FL_ARRAY_LEN(stop_signals); i++)
         sigaddset(&signals, stop_signals[i]);
-    if (fl_thread_start_small(&thread, await_signal, &signals) != FL_OK)
+    if (fl_thread_start_small(&signal_thread, await_signal, &signals) != FL_OK)
         return;
-    pthread_detach(thread);
-    pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+    for (size_t i = 0; i < FL_ARRAY_LEN(stop_signals); i++) {
+        uv_signal_stop(&p->signals[i]);
+        sigaction(stop_signals[i], &action, nullptr);
+    }
 }
 
 static void on_signal(uv_signal_t *handle, int number)
@@ -264,7 +274,7 @@ static void on_signal(uv_signal_t *handle, int number)
     if (p->is_stopping)
         exit_immediately(number);
     p->is_stopping = true;
-    leave_signals_to_thread();
+    leave_signals_to_thread(p);
     fl_notify("STOPPING=1");
     fl_timer_clear(p->loop, &p->watchdog);
     fl_info("daemon", "stopping: notifying clients and transferring leadership");

@@ -2,6 +2,7 @@
 import itertools
 import os
 import re
+import signal
 import unittest
 
 import grpc
@@ -61,6 +62,7 @@ class DiskFaults(unittest.TestCase):
             session.acquire("before")
             leader = bed.leader()
             session.ids = [i for i in bed.nodes if i != leader]
+            bed.nodes[leader].process.send_signal(signal.SIGHUP)  # starts libuv's threads, as TLS does
             bed.disks[leader].ask("hang")
             self.assertTrue(session.acquire("while/it/hangs").granted)
             bed.nodes[leader].process.terminate()
