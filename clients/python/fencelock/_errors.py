@@ -56,15 +56,21 @@ class LockLost(Error):
     reports whether a fenced transaction was committed under the lock."""
 
     code, reason = -20, "LOST"
-    # The work that this error covers. It is asked late, because a transaction that is open now may yet roll back.
-    _records: frozenset[WorkRecord] = frozenset()
-    _may_be_done = False  # Set by a plain release, which cannot know whether the work has run to its end.
-    _is_mistake = False  # Whether the program has used a lock that it had released.
+    __slots__ = "_records", "_may_be_done", "_is_mistake"
 
     def __init__(self, info: Info = "", *, cause: LostCause | None = None, commit: Commit = "unknown",
                  **details: Any):
         super().__init__(info, **details)
         self.cause, self.commit = cause, commit
+        # The work that this error covers. It is asked late, because a transaction that is open now may yet roll back.
+        self._records: frozenset[WorkRecord] = frozenset()
+        self._may_be_done = False  # Set by a plain release, which cannot know whether the work has run to its end.
+        self._is_mistake = False  # Whether the program has used a lock that it had released.
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """A copy keeps the answer of is_retryable(), but not the records."""
+        facts = {"_may_be_done": not self._is_retryable(after_commit=False), "_is_mistake": self._is_mistake}
+        return type(self), self.args, vars(self) | facts
 
     def _is_retryable(self, after_commit: bool) -> bool:
         may_be_done = self._may_be_done or self.commit == "committed" or any(each.may_be_done for each in self._records)

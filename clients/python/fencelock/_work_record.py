@@ -1,6 +1,6 @@
 """Records the fences of the work under a lock. After a loss, they decide whether that work may be repeated."""
 from collections.abc import Iterable
-from typing import Any, get_args
+from typing import get_args
 
 from ._context import WorkVariable
 from ._errors import Commit, LockLost, losses_in
@@ -19,10 +19,6 @@ class WorkRecord:
         self.was_interrupted = False  # Whether a LockLost has ended the work, or one of its fences.
         self._is_block_running = False
         self._outer: WorkRecord | None = None
-
-    def __getstate__(self) -> dict[str, Any]:
-        """A LockLost that is pickled takes its records along, but not their connections."""
-        return {**vars(self), "open_fences": {None} if self.open_fences else set(), "_outer": None}
 
     def begin_block(self) -> None:
         self._outer, self._is_block_running = _running(_latest.get()), True

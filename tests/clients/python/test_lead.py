@@ -115,6 +115,14 @@ class Lead(Case):
             asyncio.run(self.connect(fencelock.aio.Client).lead(self.name, work))
         self.assertEqual(self.tokens(), [])
 
+    def test_annotations_are_not_evaluated(self):
+        def work(lock: OnlyForTypeCheckers, _stop=None):  # noqa: F821
+            raise KeyError
+
+        self.assertRaises(KeyError, self.client.lead, self.name, work)
+        self.assertRaises(KeyError, self.client.locked("{lock}")(work), self.name)
+        self.assertRaises(KeyError, self.client.lock("{braces}")(work), self.name)
+
     def test_a_standby_refuses_work_that_could_never_run(self):
         async def coroutine(_lock, _stop):
             pass
