@@ -441,18 +441,14 @@ static int exit_code_of(int code)
 /* What the user can do; "": the message says it. */
 static const char *advice_for(const struct fl_error_info *error)
 {
-    if (strncmp(error->reason, "REDIS_", 6) == 0 || strcmp(error->reason, "FAST_TIER_FAILED") == 0)
+    if (strncmp(error->reason, "REDIS_", 6) == 0 ||
+        strcmp(error->reason, "FAST_TIER_FAILED") == 0 ||
+        strcmp(error->reason, "NODE_STARTING") == 0)
         return "";
     if (strcmp(error->reason, "SET_SPLIT") == 0)
         return "To see which cluster grants which names, run fencelock placement show.";
     if (strcmp(error->reason, "NAME_MOVING") == 0)
         return "To complete an unfinished move, run fencelock placement sync.";
-    if (strstr(error->message, "this process admits no client") != NULL)
-        return "";
-    if (strcmp(error->reason, "NODE_STARTING") == 0)
-        return "Try the other nodes with --endpoints. If this node logs \"is empty: waiting for a "
-               "cluster\", it has no data. If you use several clusters, set `require_placement` on "
-               "its nodes before you restore this one.";
     if (strcmp(error->reason, "STRICT_ONLY") == 0)
         return "Use this lock without --tier fast.";
     if (strcmp(error->reason, "WRONG_CLUSTER") == 0)

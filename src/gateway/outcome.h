@@ -44,7 +44,7 @@
       "endpoint")                                                                                  \
     X(NODE_UNREACHABLE, UNAVAILABLE,                                                               \
       "this gateway cannot reach any node: retry at another endpoint")                             \
-    X(NODE_STARTING, UNAVAILABLE, "the node is starting: retry shortly")                           \
+    X(NODE_STARTING, UNAVAILABLE, "the node is starting: retry shortly, or try another endpoint")  \
     X(CHANGE_RUNNING, UNAVAILABLE,                                                                 \
       "an earlier change of members or of the leader is still in progress, or has not reached "    \
       "every node: retry shortly")                                                                 \

@@ -16,6 +16,7 @@ struct fl_verdict_facts {
     uint64_t now_s;        /* The current Unix time. */
     bool has_rules;        /* that keep anything from a client without an identity */
     bool has_rule_for_all; /* The rule `* all *` exists. */
+    bool has_document;     /* A process that still waits for it is about to get it. */
     bool is_moving;
     bool is_redis_unshared; /* The leader has told the gateways to refuse fast locks. */
     bool is_unplaced;       /* There is a placement table, but it does not list this cluster. */

@@ -4,6 +4,7 @@ const char *const fl_unapplied_names[FL_UNAPPLIED_KINDS] = {
     [FL_UNAPPLIED_SETTINGS] = "settings",
     [FL_UNAPPLIED_TLS] = "tls",
     [FL_UNAPPLIED_CERTIFICATE] = "certificate",
+    [FL_UNAPPLIED_ACCESS] = "access",
 };
 
 char **fl_unapplied_read(const struct fl_unapplied *unapplied, struct fl_arena *arena,

@@ -9,6 +9,7 @@ enum fl_unapplied_kind {
     FL_UNAPPLIED_SETTINGS,    /* the last reload failed */
     FL_UNAPPLIED_TLS,         /* new TLS files are invalid */
     FL_UNAPPLIED_CERTIFICATE, /* other nodes refuse the certificate in use */
+    FL_UNAPPLIED_ACCESS,      /* the cluster has no access document, and the process needs one */
     FL_UNAPPLIED_KINDS
 };
 

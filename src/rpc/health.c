@@ -84,7 +84,7 @@ static void check_on_message(struct fl_rpc_call *call, const uint8_t *data, size
             call, &(struct fl_rpc_status){.code = FL_RPC_NOT_FOUND, .message = "unknown service"});
         return;
     }
-    send_status(call, is_stopping ? NOT_SERVING : serving);
+    send_status(call, is_stopping || health->is_closed ? NOT_SERVING : serving);
     fl_rpc_call_finish(call, &(struct fl_rpc_status){.code = FL_RPC_OK});
 }
 

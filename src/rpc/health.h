@@ -8,6 +8,7 @@
 
 struct fl_rpc_health {
     bool is_serving;                     /* for all services */
+    bool is_closed;                      /* to new clients */
     const bool *is_stopping;             /* from the server's configuration */
     const struct fl_rpc_method *methods; /* borrowed; their paths contain the service names */
     size_t n_methods;

@@ -14,7 +14,8 @@ int cli_error_without_document(void)
         "this cluster has no access document yet. For a new cluster, run \"fencelock "
         "init --admin NAME\". For one that is in use, run \"fencelock access import\". "
         "It takes over the rules of nodes that run 0.13.0, and leaves an open cluster "
-        "open (docs/operations/teams.md)");
+        "open. If it has rules from a file and no longer runs 0.13.0, run \"fencelock access "
+        "apply\" (docs/operations/teams.md)");
 }
 
 int cli_read_access(const struct cli_common *common, struct fl_access_info **ret_info)

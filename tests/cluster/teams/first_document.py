@@ -1,14 +1,18 @@
 """A cluster without an access document: how it waits for one, and how it gets it.
 tests/releases has the clusters with stored rules."""
+import queue
 import signal
 import unittest
 
+import grpc
+
 from cluster.teams.team_bed import Secured
-from rig import Bed, replace_file, wait_for
+from rig import PATIENCE, Bed, replace_file, wait_for
 from rig.access import secret_line
-from rig.calls import error_of
+from rig.calls import error_of, lock_pb2
 
 CLOSED = "NODE_STARTING"
+HEALTH, SERVING, NOT_SERVING = "/grpc.health.v1.Health", b"\x08\x01", b"\x08\x02"
 
 
 class OpenCluster(Secured):
@@ -55,6 +59,27 @@ class OpenCluster(Secured):
         self.reload("")
         self.await_readiness(200)
         self.assertEqual(self.stranger.Describe(name="job").holders[0].token, self.hold["token"])
+
+    def test_status_reports_a_node_that_waits(self):
+        self.reload("rules = cluster")
+        wait_for(lambda: "node 1 admits no client" in self.tool("status", nodes=[2], code=None).stdout, "the problem")
+        self.tool("status", "--check", nodes=[2], code=1)
+
+    def test_a_channel_with_health_checks_can_send_heartbeats_to_a_node_that_waits(self):
+        self.reload("rules = cluster")
+        self.await_readiness(503)
+        with grpc.secure_channel(self.bed.endpoints([1]), self.certs.credentials()) as channel:
+            self.assertEqual(channel.unary_unary(f"{HEALTH}/Check")(b"", PATIENCE), NOT_SERVING)
+            self.assertEqual(next(channel.unary_stream(f"{HEALTH}/Watch")(b"", PATIENCE)), SERVING)
+
+    def test_a_stream_is_sent_to_other_nodes_when_the_wait_begins(self):
+        requests = queue.Queue()
+        self.addCleanup(requests.put, None)
+        requests.put(lock_pb2.OpenSessionRequest(open={"options": {"ttl_ms": 600000}}))
+        answers = self.stranger.open_session(iter(requests.get, None), timeout=PATIENCE)
+        next(answers)
+        self.reload("rules = cluster")
+        self.assertEqual(error_of(lambda: list(answers))[1], CLOSED)
 
     def test_a_rolling_restart_stops_at_a_node_that_waits(self):
         self.bed.terminate(1)
