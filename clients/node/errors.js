@@ -1,7 +1,14 @@
 "use strict";
 /** @import { ErrorDetails } from "./index" */
 
-/** @param {string | ErrorDetails} [message] @param {ErrorDetails} [details] @returns {ErrorDetails} */
+/** When isRetryable() accepts a LockLost. If several rules apply, the one that is later in this list wins. */
+const RETRY_RULES = /** @type {const} */ (["always", "if_interrupted", "after_commit", "never"]);
+/** @typedef {typeof RETRY_RULES[number]} RetryRule */
+
+/**
+ * @param {string | ErrorDetails} [message] @param {ErrorDetails} [details]
+ * @returns {ErrorDetails & { retryRule?: RetryRule }}
+ */
 function detailsOf(message, details) {
   return typeof message === "object" && message !== null ? message : { ...details, message };
 }
@@ -45,16 +52,8 @@ class LockLost extends FencelockError {
     super(message, details);
     this.loss = detailsOf(message, details).loss;
     this.commit = detailsOf(message, details).commit ?? "unknown";
-  }
-}
-
-class LostAfterCommit extends FencelockError {
-  static defaults = { code: -24, reason: "LOST_AFTER_COMMIT" };
-
-  /** @param {string | ErrorDetails} [message] @param {ErrorDetails} [details] */
-  constructor(message, details) {
-    super(message, details);
-    this.loss = detailsOf(message, details).loss;
+    /** Only for isRetryable(). It is an ordinary field, so that a copy of the error gets the same answer. */
+    this.retryRule = detailsOf(message, details).retryRule ?? (this.commit === "committed" ? "after_commit" : "always");
   }
 }
 
@@ -76,8 +75,8 @@ class InvalidArgument extends FencelockError {
   }
 }
 
-module.exports = {
-  FencelockError, LockTimeout, Superseded, LockLost, LostAfterCommit, Unavailable, PermissionDenied, InvalidArgument,
-};
+const ERRORS = { FencelockError, LockTimeout, Superseded, LockLost, Unavailable, PermissionDenied, InvalidArgument };
 // Set each error's name from its export name, because minifiers rename classes.
-for (const [name, type] of Object.entries(module.exports)) type.prototype.name = name;
+for (const [name, type] of Object.entries(ERRORS)) type.prototype.name = name;
+
+module.exports = { ...ERRORS, RETRY_RULES };

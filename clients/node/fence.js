@@ -10,7 +10,7 @@ const sql = require("./fence-statements");
 const { MYSQL, POSTGRESQL, SQLITE, STORES, FenceError, claimsOf, inTransaction, reports } = require("./fence-stores");
 const { directory } = require("./load");
 const { warn } = require("./notices");
-const { recordOf } = require("./work-record");
+const { WorkRecord, recordOf } = require("./work-record");
 /** @import { ClaimOptions, Grant } from "./fenced" */
 /** @import { BoundStatement, Claim, Store } from "./fence-stores" */
 
@@ -46,7 +46,10 @@ const BLOCKER = "another transaction has the fence row locked. That transaction 
 
 class Fence {
   #claims;
+  /** The records of the locks that the fence was given. */
   #records;
+  /** Those, and the records of the blocks in which it runs. */
+  #counting;
   #wait;
   #patience;
   #isMarkedByKit = false;
@@ -60,6 +63,7 @@ class Fence {
         "fenced() also accepts isolation", { field });
     this.#wait = wait === undefined || wait === Infinity ? wait : limitOf(check.milliseconds(wait, "wait"));
     this.#records = [lock].flat().flatMap((each) => recordOf.get(each) ?? []);
+    this.#counting = new Set([...this.#records, ...WorkRecord.enclosing()]);
     this.note("not_committed"); // Note this before calling claimsOf(), which can throw LockLost with the commit status.
     this.#claims = claimsOf(lock, resource);
     this.#patience = 2 * (Math.max(0, ...this.#records.map(({ ttl }) => ttl)) || DEFAULT_TTL);
@@ -67,7 +71,7 @@ class Fence {
 
   /** @param {import("./index").Commit} commit */
   note(commit) {
-    for (const record of this.#records) record.note(commit);
+    for (const record of this.#counting) record.note(commit);
   }
 
   /**
@@ -75,11 +79,11 @@ class Fence {
    * then knows that the transaction can still commit.
    */
   open() {
-    for (const record of this.#records) record.open(this);
+    for (const record of this.#counting) record.open();
   }
 
   close() {
-    for (const record of this.#records) record.close(this);
+    for (const record of this.#counting) record.close();
   }
 
   /** Returns the error for a claim that was not awaited, and makes the blocks of its locks fail with it. */
@@ -120,7 +124,7 @@ class Fence {
     } catch (error) {
       throw this.failed(error);
     }
-    for (const record of this.#records) record.join();
+    this.note("unknown"); // The package cannot see whether the application commits.
     this.close();
   }
 

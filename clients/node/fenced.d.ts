@@ -66,7 +66,7 @@ export type FencedResult<D, T> = D extends { pragma: unknown } ? T : Promise<Awa
  * error rolls the transaction back.
  *
  * `database` is a pg or mysql2 pool or connection, or a better-sqlite3 database. Only the connection that is passed
- * to `work` is protected, so the call fails if `work` uses the pool instead.
+ * to `work` is protected, so the call fails if `work` uses the same pool and never that connection.
  */
 export function fenced<D extends object, T>(
   database: D, lock: Grant | readonly Grant[], work: (connection: FencedConnection<D>) => T): FencedResult<D, T>;
@@ -96,14 +96,27 @@ export function claim<R>(
   execute: (sql: string) => R, lock: Grant | readonly Grant[], store: Store,
   options?: ClaimOptions): R extends PromiseLike<unknown> ? Promise<void> : void;
 
+export interface RetryOptions {
+  /**
+   * Also retry a loss after a commit, or after the end of the block. Use it only for work that checks in its fenced
+   * transaction whether it is done. Steps outside that transaction run again.
+   */
+  afterCommit?: boolean;
+}
+
 /**
  * Returns whether you can retry fenced work after this error, with a new lock and a new transaction. It is true if
  * the lock was lost, the claim timed out, the database aborted the transaction or is read-only, or a connection
  * failed.
  *
- * The failed attempt may have committed, so retry only work that checks whether it is already done. Limit the number
- * of attempts, and wait between them.
+ * It is false for a LockLost if a fence of the block has committed or still may, or if the block may have run to its
+ * end. In a chain of causes, the outermost LockLost decides. An AggregateError with a LockLost is retryable if all of
+ * its errors are.
+ *
+ * A connection can break just after a commit, so retry only work that checks whether it is already done. Limit the
+ * number of attempts, and wait between them.
  */
+export function isRetryable(error: unknown, options: RetryOptions): boolean;
 export function isRetryable(error: unknown): boolean;
 
 /**

@@ -7,7 +7,6 @@ const { Fence, drive } = require("./fence");
 const { linkTo, sendTogether } = require("./fence-drivers");
 const { Loan } = require("./fence-loan");
 const { SQLITE, FenceError, inTransaction } = require("./fence-stores");
-const { warnOnce } = require("./notices");
 /** @import { FenceOptions, Grant } from "./fenced" */
 /** @import { Link } from "./fence-drivers" */
 
@@ -113,39 +112,18 @@ async function runWork(link, work) {
   if (link.pool) watchPool(link.pool);
   const own = enclosing.getStore()?.at(-1);
   if (own) own.pool = link.pool;
-  let hasWaited = false;
-  const turn = setImmediate(() => { hasWaited = true; });
   try {
     const result = await work(loan.view(link.connection));
-    if (loan.isUsed || !link.pool) return result;
-    if (own?.hasUsedPool || hasWaited && ignoresArgument(work)) {
-      throw new FenceError("the callback of fenced() did not use its connection, and other connections are not protected: " +
+    if (own?.hasUsedPool && !loan.isUsed) {
+      throw new FenceError("the callback of fenced() used the pool and never its own connection, which alone is protected: " +
         'send your statements through its argument, as in (tx) => tx.query(...). If it has none, send tx.query("SELECT 1")',
       { reason: "OTHER_CONNECTION" });
     }
-    // This cannot be refused: an empty batch is correct, and looks the same as work that has used another pool.
-    // The message quotes the callback, so that each one gets its own warning.
-    warnOnce("the callback of fenced() did not use its connection: statements on other connections are not protected. " +
-      `The callback: ${work.name} ${String(work).replace(/\s+/g, " ").slice(0, 200)}`);
     return result;
   } finally {
     close();
-    clearImmediate(turn);
     stopWatching?.();
   }
-}
-
-/**
- * Whether the function's source shows that no run of it can use its first argument. Unlike a run without a statement,
- * this does not depend on the data. It is false in doubt, as for a bound function or a destructured parameter.
- * @param {Work} work
- */
-function ignoresArgument(work) {
-  const source = Function.prototype.toString.call(work);
-  const head = /^(?:async\b\s*)?(?:([\w$]+)\s*=>|(?:function\b)?[\w$\s]*\(\s*([\w$]*)\s*\))/.exec(source);
-  if (!head) return false;
-  const parameter = head[1] ?? head[2], words = source.slice(head[0].length).split(/[^\w$]+/);
-  return !words.some((word) => word && [parameter, "arguments", "native"].includes(word));
 }
 
 /**

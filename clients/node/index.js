@@ -4,7 +4,7 @@ const check = require("./arguments");
 const { claim } = require("./claim");
 const { Election } = require("./election");
 const {
-  FencelockError, InvalidArgument, LockLost, LockTimeout, LostAfterCommit, PermissionDenied, Superseded, Unavailable,
+  FencelockError, InvalidArgument, LockLost, LockTimeout, PermissionDenied, Superseded, Unavailable,
 } = require("./errors");
 const { kit } = require("./fence");
 const { FenceError, fenced } = require("./fenced");
@@ -132,5 +132,23 @@ function newLeaseId() {
 
 module.exports = {
   Client, Lock, Election, FencelockError, LockTimeout, LockLost, Unavailable, PermissionDenied, InvalidArgument,
-  Superseded, LostAfterCommit, FenceError, claim, fenced, isRetryable, kit, idempotencyKey, newLeaseId,
+  Superseded, FenceError, claim, fenced, isRetryable, kit, idempotencyKey, newLeaseId,
 };
+
+// The getter is inherited, because the interop helpers of compilers make each own property enumerable. A named import
+// cannot run a getter, so Node.js refuses that import at the start, and suggests a form that reaches this error.
+Object.setPrototypeOf(module.exports, Object.defineProperty({}, "LostAfterCommit", {
+  get() {
+    throw new TypeError(`LostAfterCommit was removed: a block that has lost its lock ends with LockLost. Delete that branch:
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await client.withLock(name, options, work);
+      break;
+    } catch (error) {
+      if (!isRetryable(error) || attempt === 5) throw error;
+      await new Promise((resolve) => setTimeout(resolve, 1000 * 2 ** attempt));
+    }
+  }
+If the work checks in its fenced transaction whether it is done, use isRetryable(error, { afterCommit: true })`);
+  },
+}));

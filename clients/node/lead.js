@@ -1,21 +1,19 @@
 "use strict";
 // Implements Client.lead(), which repeatedly waits for an ordinary lock and runs the work under it.
 /** @typedef {InstanceType<typeof import("./session").Session>} Session */
-/** @typedef {InstanceType<typeof import("./work-record").WorkRecord>} WorkRecord */
 const { setTimeout: sleep } = require("node:timers/promises");
 const { inspect, types } = require("node:util");
 const check = require("./arguments");
-const { FencelockError, InvalidArgument, LockLost, LostAfterCommit, PermissionDenied, Unavailable } = require("./errors");
+const { FencelockError, InvalidArgument, LockLost, PermissionDenied, Unavailable } = require("./errors");
 const { Lock, runUnderLock } = require("./lock");
 const { warn } = require("./notices");
-const { recordOf } = require("./work-record");
 /** @typedef {InstanceType<typeof FencelockError>} FencelockError */
 
 /** @typedef {{hasBegun?: boolean, lockError?: FencelockError, workError?: any}} Term */
 
 const OPTIONS = { signal: check.signal, maxHold: check.milliseconds, value: check.text };
 const FINAL_CODES = [InvalidArgument.defaults.code, PermissionDenied.defaults.code];
-const ENDS_OF_A_TERM = [LockLost, LostAfterCommit, Unavailable];
+const ENDS_OF_A_TERM = [LockLost, Unavailable];
 /** How long the work may take to stop before a warning is emitted. */
 const PATIENCE_MS = 5000;
 /** The time between repetitions of the warning that the work has not stopped. */
@@ -64,10 +62,7 @@ async function runTerm(session, name, options, work) {
     await runUnderLock(() => Lock.acquire(session, name, { ...options, wait: Infinity }), (/** @type {any} */ lock) => {
       if (session.closing) return undefined; // Other work has closed the client since the grant.
       term.hasBegun = true;
-      return runWork(lock, work, options.signal).catch((error) => {
-        term.workError = error;
-        /** @type {WorkRecord} */ (recordOf.get(lock)).lacksTime = false; // Only a real loss excuses this error.
-      });
+      return runWork(lock, work, options.signal).catch((error) => { term.workError = error; });
     });
   } catch (error) {
     if (error instanceof FencelockError && !FINAL_CODES.includes(error.code)) term.lockError = error;

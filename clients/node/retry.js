@@ -1,6 +1,6 @@
 "use strict";
 // Implements isRetryable(), which decides after which errors fenced work can be retried. fenced.d.ts documents it.
-const { FencelockError, LockLost } = require("./errors");
+const { FencelockError, LockLost, RETRY_RULES } = require("./errors");
 const { codesOf, withCauses } = require("./fence-stores");
 
 /** The SQLSTATEs of a failed connection. PgBouncer reports a database that is down with 08P01. */
@@ -48,12 +48,54 @@ const MESSAGES = [
  */
 const READ_ONLY_SERVER = /running with the --\S*read.only|read-write mode during recovery|serializable mode in a hot standby/;
 
-/** @param {unknown} error */
-function isRetryable(error) {
-  if (error instanceof FencelockError) return asksForRetry(error);
+/**
+ * @param {unknown} error
+ * @param {any} [options] Array methods and retry libraries pass other values here, such as the number of the attempt.
+ */
+function isRetryable(error, options) {
+  return canRetry(error, RETRY_RULES.indexOf(options?.afterCommit === true ? "after_commit" : "always"), []);
+}
+
+/**
+ * @param {unknown} error @param {number} limit The position of the last accepted rule in RETRY_RULES.
+ * @param {object[]} groups The groups that contain the error, and may form a cycle. @returns {boolean}
+ */
+function canRetry(error, limit, groups) {
   const errors = withCauses(error);
-  if (errors.some(asksForRetry)) return true;
-  return errors.some(isTransient) && !errors.some(isFailedRequest);
+  const outermost = errors.find((each) => each instanceof LockLost || membersOf(each).some(hasLoss));
+  if (outermost instanceof LockLost) return RETRY_RULES.indexOf(outermost.retryRule) <= limit;
+  if (outermost) return groups.includes(outermost) || canRetryGroup(outermost, limit, [...groups, outermost]);
+  if (error instanceof FencelockError) return isBlocked(error);
+  return errors.some(isBlocked) || errors.some(isTransient) && !errors.some(isFailedRequest);
+}
+
+/** @param {any} group @param {number} limit @param {object[]} groups */
+function canRetryGroup(group, limit, groups) {
+  if (!hasLoss(group.suppressed)) return membersOf(group).every((member) => canRetry(member, limit, groups));
+  // The work's own loss shows what the release in `await using` could not know: that the work was interrupted.
+  return canRetry(group.suppressed, limit, groups)
+    && (!hasLoss(group.error) || canRetry(group.error, Math.max(limit, RETRY_RULES.indexOf("if_interrupted")), groups));
+}
+
+/**
+ * Returns the errors in an AggregateError or a SuppressedError. Their classes may come from a compiler or another realm.
+ * @param {any} error @returns {unknown[]}
+ */
+function membersOf(error) {
+  if (error.name === "SuppressedError") return [error.error, error.suppressed];
+  return Array.isArray(error.errors) ? error.errors : [];
+}
+
+/** Returns each LockLost among the error, its causes and its members. @param {unknown} error */
+function lossesIn(error) {
+  const errors = new Set(withCauses(error));
+  for (const each of errors) for (const inner of membersOf(each).flatMap(withCauses)) errors.add(inner);
+  return [...errors].filter((each) => each instanceof LockLost);
+}
+
+/** @param {unknown} error */
+function hasLoss(error) {
+  return lossesIn(error).length > 0;
 }
 
 /**
@@ -77,8 +119,8 @@ function isTransient(error) {
 }
 
 /** @param {unknown} error */
-function asksForRetry(error) {
-  return error instanceof LockLost || (error instanceof FencelockError && error.reason === "BLOCKED");
+function isBlocked(error) {
+  return error instanceof FencelockError && error.reason === "BLOCKED";
 }
 
-module.exports = { isRetryable };
+module.exports = { isRetryable, lossesIn };

@@ -1,43 +1,53 @@
 "use strict";
-// Tracks the fenced transactions under a lock. If the lock is lost, this determines whether the work may have
-// committed.
-const { LockLost, LostAfterCommit } = require("./errors");
-/** @import { Commit } from "./index" */
+// Tracks the fenced transactions of a lock and of its block. If the lock is lost, they determine whether the work may
+// have committed, and whether it can be retried.
+const { AsyncLocalStorage } = require("node:async_hooks");
+const { LockLost, RETRY_RULES } = require("./errors");
+const { lossesIn } = require("./retry");
+/** @import { Commit, ErrorDetails } from "./index" */
 /** @typedef {InstanceType<typeof LockLost>} LockLost */
+/** @typedef {Pick<LockLost, "commit" | "retryRule">} Facts */
 
 /**
  * The outcomes of a fenced transaction. When outcomes are combined, the one that is later in this list wins.
  * @type {Commit[]}
  */
 const COMMITS = ["not_committed", "unknown", "committed"];
+/** @type {Facts} */
+const NO_FACTS = { commit: "not_committed", retryRule: "always" };
+/** Work that has run to its end may have written without a fence. @type {Facts} */
+const FINISHED = { commit: "unknown", retryRule: "after_commit" };
 
-/** @param {Commit} a @param {Commit} b */
-const weightier = (a, b) => (COMMITS.indexOf(a) > COMMITS.indexOf(b) ? a : b);
+/** @template T @param {readonly T[]} order @param {T} a @param {T} b */
+const later = (order, a, b) => (order.indexOf(a) > order.indexOf(b) ? a : b);
+
+/** @param {Facts} a @param {Facts} b @returns {Facts} */
+function combine(a, b) {
+  return { commit: later(COMMITS, a.commit, b.commit), retryRule: later(RETRY_RULES, a.retryRule, b.retryRule) };
+}
+
+/**
+ * The blocks that enclose the running code. A timer or a connection can inherit this list and outlive them, so each
+ * block empties its entry when it ends.
+ * @type {AsyncLocalStorage<{ record?: WorkRecord }[]>}
+ */
+const blocks = new AsyncLocalStorage();
+
+/**
+ * What the fields of each LockLost are computed from. A record is asked anew until the error has left its block, because
+ * a transaction that was open at the loss usually rolls back.
+ * @type {WeakMap<LockLost, { settled: Facts, records: Set<WorkRecord> }>}
+ */
+const sources = new WeakMap();
 
 class WorkRecord {
-  /** Whether the block that ran under the lock has ended without an error. */
-  hasFinished = false;
   /**
-   * The combined outcome of the lock's fenced transactions, or undefined if there were none.
+   * The combined outcome of the fenced transactions, or undefined if there were none.
    * @type {Commit | undefined}
    */
   #commit;
-  /**
-   * The fenced transactions that are still open, and can therefore still commit.
-   * @type {Set<object>}
-   */
-  #openFences = new Set();
-  /**
-   * Whether the work may be incomplete, because it may have caught a LockLost, or has claimed in a transaction that may
-   * still roll back.
-   */
-  #isInDoubt = false;
-  /** How often the lock has told the work that it is not valid. The work may have stopped early after such an answer. */
-  invalidAnswers = 0;
-  /** How many of those answers were followed by a successful extend(), which shows that the work has continued. */
-  #settledAnswers = 0;
-  /** Whether the latest isValid() that asked for some time was false. */
-  lacksTime = false;
+  /** How many fenced transactions are still open, and can therefore still commit. */
+  #openFences = 0;
   /**
    * The error of a claim that was not awaited. The lock's block fails with it, even if the process ignores unhandled
    * rejections.
@@ -45,8 +55,8 @@ class WorkRecord {
    */
   unawaitedClaim;
   /**
-   * The first error that reported the loss, which is also the abort reason of the lock's signal. Its `commit` is kept
-   * up to date, because it can be thrown after a later commit.
+   * The first error that reported the loss, which is also the abort reason of the lock's signal. It is kept up to date,
+   * because it can be thrown after a later commit.
    * @type {LockLost | undefined}
    */
   lost;
@@ -56,87 +66,90 @@ class WorkRecord {
     this.ttl = ttl;
   }
 
+  /** The records of the blocks that enclose the running code. */
+  static enclosing() {
+    return (blocks.getStore() ?? []).flatMap(({ record }) => record ?? []);
+  }
+
   /**
-   * Whether a fenced transaction has committed under the lock. If the work used no fence, the answer is "unknown",
-   * because the lock cannot see its writes.
+   * Runs the work of the lock's block, and counts each fence that runs inside it.
+   * @template T @param {() => T} work
    */
-  get commit() {
-    return weightier(this.#commit ?? "unknown", this.#openFences.size > 0 ? "unknown" : "not_committed");
+  async runBlock(work) {
+    /** @type {{ record?: WorkRecord }} */
+    const own = { record: this };
+    try {
+      return await blocks.run([...blocks.getStore()?.filter(({ record }) => record) ?? [], own], work);
+    } finally {
+      own.record = undefined;
+    }
+  }
+
+  /**
+   * Without a fence, `commit` is "unknown", because the lock cannot see the work's writes. Such work is still retried.
+   * @returns {Facts}
+   */
+  get #facts() {
+    const commit = this.#openFences > 0 ? later(COMMITS, this.#commit, "unknown") : this.#commit;
+    return { commit: commit ?? "unknown", retryRule: commit && commit !== "not_committed" ? "after_commit" : "always" };
   }
 
   /** @param {Commit} commit */
   note(commit) {
-    this.#commit = weightier(this.#commit ?? commit, commit);
-    if (this.lost) this.lost.commit = this.commit;
+    this.#commit = later(COMMITS, this.#commit, commit);
+    if (this.lost) this.report(this.lost);
   }
 
-  /**
-   * Records a claim in a transaction that the application manages. The lock cannot see whether that transaction
-   * commits.
-   */
-  join() {
-    this.doubt();
-    this.note("unknown");
-  }
-
-  doubt() {
-    this.#isInDoubt = true;
-  }
-
-  /** @param {number} answers The value that `invalidAnswers` had when the extension began. */
-  extendedAfter(answers) {
-    this.#settledAnswers = Math.max(this.#settledAnswers, answers);
-  }
-
-  /** @param {object} fence */
-  open(fence) {
-    this.#openFences.add(fence);
-  }
-
-  /** @param {object} fence */
-  close(fence) {
-    this.#openFences.delete(fence);
-    // This leaves the outcome unchanged, but refreshes `commit` in the signal's abort reason.
+  open() {
+    this.#openFences++;
     this.note("not_committed");
   }
 
+  close() {
+    this.#openFences--;
+    this.note("not_committed");
+  }
+
+  /** @param {string} message @param {ErrorDetails & Partial<Facts>} [details] */
+  newLoss(message, details) {
+    return this.report(new LockLost(message, { ...NO_FACTS, ...details }));
+  }
+
   /**
-   * Returns the error, after adding this lock's commit status if it is a LockLost. Call it for every error that reaches
-   * the work, even the loss of another lock.
-   * @template E @param {E} error
+   * Returns the error, after adding this record's facts to each LockLost in it, whichever lock that concerns.
+   * @template E @param {E} error @param {Facts} [ending] Given if the error leaves the block: the facts are then final.
    */
-  report(error) {
-    if (!(error instanceof LockLost)) return error;
-    this.#isInDoubt = true;
-    error.commit = weightier(error.commit, this.commit);
+  report(error, ending) {
+    for (const lost of lossesIn(error)) {
+      const source = sources.getOrInsertComputed(lost, () => ({ settled: combine(NO_FACTS, lost), records: new Set() }));
+      source.records.add(this);
+      if (ending) {
+        source.settled = [this.#facts, ending].reduce(combine, source.settled);
+        source.records.delete(this);
+      }
+      Object.assign(lost, Array.from(source.records, (record) => record.#facts).reduce(combine, source.settled));
+    }
     return error;
   }
 
-  /**
-   * Returns the error to throw when the lock's block has failed. An inner block's LostAfterCommit becomes a LockLost,
-   * because the caller would otherwise conclude that this outer block had finished.
-   * @param {string} name @param {unknown} error
-   */
-  cutShort(name, error) {
-    if (!(error instanceof LostAfterCommit)) return this.report(error);
-    return new LockLost(`${name}: the work was cut short by the loss of another lock. A transaction under that other lock ` +
-      "had already committed",
-      { cause: error, loss: error.loss, commit: "committed" });
+  /** @param {unknown} error The error with which the block has failed. */
+  cutShort(error) {
+    return this.report(error, NO_FACTS);
+  }
+
+  /** @param {LockLost} lost */
+  finished(lost) {
+    return this.report(lost, FINISHED);
   }
 
   /**
-   * Returns the error for a loss that is found at the release. If the work has finished, the status is never
-   * "not_committed", because the work may have written without a fence.
-   * @param {LockLost} lost
+   * Returns the error of a plain release, which cannot know whether the work has run to its end. It is a copy, because
+   * work that throws the original shows that it was interrupted.
+   * @param {LockLost} lost @param {Commit} least The lightest `commit` to report.
    */
-  atRelease(lost) {
-    const isWhole = this.hasFinished && !this.#isInDoubt && this.invalidAnswers === this.#settledAnswers;
-    if (isWhole && this.#openFences.size === 0 && this.commit === "committed")
-      return new LostAfterCommit(`${lost.message}, but the fenced work is committed: do not repeat it`, { loss: lost.loss });
-    // The first error is up to date, and may also carry what an inner block has committed.
-    const commit = lost === this.lost ? weightier(lost.commit, this.commit) : this.commit;
-    lost.commit = weightier(commit, this.hasFinished ? "unknown" : "not_committed");
-    return lost;
+  atRelease(lost, least) {
+    const commit = later(COMMITS, lost.commit, least);
+    return this.report(new LockLost(lost), { commit, retryRule: commit === "not_committed" ? "always" : "if_interrupted" });
   }
 }
 

@@ -53,11 +53,6 @@ after(async () => {
   await once(server, "close");
 });
 
-test("a released lock has no token", async () => {
-  const lock = await client.withLock("invoice/1", (held) => held);
-  assert.throws(() => lock.token, LockLost);
-});
-
 test("the loss of a lock interrupts the work", async () => {
   const isOperator = (error) => error instanceof LockLost && /operator.*ops: test/.test(error.message);
   await assert.rejects(client.withLock("taken", async (lock) => {

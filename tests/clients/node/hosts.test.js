@@ -124,11 +124,11 @@ test("answers that keep arriving do not starve the event loop", async () => {
 
 test("the addon treats a freed, foreign or invented handle as no object", async () => {
   const { lib } = require(path.join(path.dirname(require.resolve("fencelock")), "native.js"));
-  const tokenOf = lib.lockToken, handles = [];
+  const { lockToken: tokenOf, lockRemaining: remainingOf } = lib, handles = [];
   const handleOf = (lock) => {
-    lib.lockToken = (handle) => handles.push(handle);
-    void lock.token;
-    lib.lockToken = tokenOf;
+    lib.lockRemaining = (handle) => handles.push(handle);
+    void lock.remaining;
+    lib.lockRemaining = remainingOf;
     return handles.at(-1);
   };
   const freed = await client.withLock("handle", handleOf);
@@ -159,6 +159,25 @@ function runBundle(file, ...flags) {
 test("a bundle works with the package inside or outside", () => {
   assert.equal(runBundle(path.join(installed, "dist/inside.cjs")), "LockTimeout\n");
   assert.equal(runBundle(path.join(installed, "dist/outside.mjs"), "--format=esm", "--external:fencelock"), "LockTimeout\n");
+});
+
+test("the name LostAfterCommit shows the new loop, and disturbs no other use of the module", () => {
+  const fencelock = require("fencelock"), newLoop = /LostAfterCommit was removed.*isRetryable\(error\).*afterCommit: true/s;
+  const run = (type, code) => execFileSync(process.execPath, [`--input-type=${type}`, "-e", code], { cwd: installed, stdio: "pipe" });
+  assert.throws(() => fencelock.LostAfterCommit, newLoop);
+  assert.throws(() => run("module", 'import { LostAfterCommit } from "fencelock"'), /SyntaxError: .*'LostAfterCommit'/);
+  assert.throws(() => run("module", 'import all from "fencelock"; const { LostAfterCommit } = all'), newLoop);
+  // This is how automatic mocks find the exports.
+  for (const name of Object.getOwnPropertyNames(fencelock)) assert.equal(typeof fencelock[name], "function");
+  const program = `import * as all from "fencelock"; import { Client } from "fencelock";
+    console.dir([all, { ...all }, { ...all.default }], { showHidden: true });
+    console.log(all.Client === Client);`;
+  const ts = require("typescript"), compilerOptions = { module: "commonjs" };
+  for (const [type, code] of [
+    ["module", program],
+    ["commonjs", ts.transpileModule(program, { compilerOptions }).outputText],
+    ["commonjs", execFileSync("esbuild", ["--format=cjs"], { input: program }).toString()],
+  ]) assert.match(run(type, code).toString(), /\ntrue\n$/);
 });
 
 test("a bundle without the native files says what to do", (t) => {

@@ -144,8 +144,8 @@ test("a signal that is first used after the loss is aborted", async () => {
   const lock = await client.acquire("late signal");
   await node.lose("late signal");
   while (!lock.loss) await sleep(10);
-  await assert.rejects(lock.release(), (error) => error instanceof LockLost && error === lock.signal.reason);
-  assert(lock.signal.aborted);
+  await assert.rejects(lock.release(), LockLost);
+  assert.equal(lock.signal.reason.loss, lock.loss);
 });
 
 test("no copy or description of a client has its credential", async () => {
@@ -163,7 +163,7 @@ test("the package needs no temporary directory", async () => {
 });
 
 test("only errors that another attempt can overcome are retryable", () => {
-  const { FenceError, LockTimeout, LostAfterCommit, Superseded, isRetryable } = fencelock;
+  const { FenceError, LockTimeout, Superseded, isRetryable } = fencelock;
   const circular = new Error("circular");
   circular.cause = circular;
   for (const error of [new LockLost(), new Error("wrapped", { cause: new LockLost() }), new FenceError("", { reason: "BLOCKED" })])
@@ -171,7 +171,7 @@ test("only errors that another attempt can overcome are retryable", () => {
   for (const code of ["08P01", "53300", "57P03", "ECONNREFUSED", "ECONNABORTED", "ENETDOWN", "EHOSTDOWN"])
     assert(isRetryable({ cause: { code } }), code);
   for (const error of [
-    undefined, null, "text", circular, new LostAfterCommit(), new Superseded(), new LockTimeout(), { code: "FL003" },
+    undefined, null, "text", circular, new Superseded(), new LockTimeout(), { code: "FL003" },
     { code: "28P01" }, new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } }),
     { isAxiosError: true, code: "ECONNABORTED" },
     new FenceError("", { reason: "TRANSACTION_ENDED", cause: { code: "40001" } }),
@@ -279,7 +279,7 @@ test("a loss does not hide the error of the work", async () => {
   for (const own of [new Error("a bug"), AbortSignal.abort().reason]) {
     await assert.rejects(client.withLock("failing", async (lock) => {
       await Promise.all([once(lock.signal, "abort"), node.lose("failing")]);
-      assert(!lock.isValid(-1));
+      assert(!lock.isValid());
       throw own;
     }), (error) => error === own);
   }

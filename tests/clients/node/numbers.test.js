@@ -37,7 +37,7 @@ test("each time is in milliseconds", async () => {
   const ages = [refusal.holder.heldFor, found.holders[0].heldFor, found.waiters[0].waitingFor, listed.heldFor,
     history.holds[0].heldFor, history.holds[1].endedAgo, history.completeFor, history.lossesCompleteFor];
   assert.ok(ages.every((age) => age > PAUSE / 2 && age < performance.now() + 10000), String(ages));
-  assert.deepEqual([lease.isValid(HOUR / 2), lease.isValid(HOUR)], [true, false]);
+  assert.deepEqual([lease.remaining > HOUR / 2, lease.remaining > HOUR], [true, false]);
 });
 
 test("a time or count beyond 32 bits does not wrap", async () => {

@@ -1,5 +1,5 @@
 // Compiled, never run: the types allow what the README shows, and refuse what cannot work.
-import { Client, LockTimeout, newLeaseId, type Holder } from "fencelock";
+import { Client, LockTimeout, isRetryable, newLeaseId, type Holder } from "fencelock";
 import { TestNode } from "fencelock/testing";
 
 const client = new Client("127.0.0.1:3362", { ttl: 10000 });
@@ -23,10 +23,14 @@ export async function settle(signal: AbortSignal): Promise<Holder | undefined> {
 export async function freeze(): Promise<string> {
   const lock = await client.acquire(["a", { name: "b", permits: 2 }], { lease: 60000, leaseId: newLeaseId() });
   await lock.extend(60000);
+  // @ts-expect-error: check() takes a time
+  lock.isValid(500);
   // @ts-expect-error: only a counted lock has a slot
   lock.slot.toFixed();
   return (await client.describe(lock.members[0].name)).blockers?.[0].value ?? "";
 }
+
+export const canRetry = (errors: unknown[]) => errors.every(isRetryable) || isRetryable(errors[0], { afterCommit: true });
 
 // A fake that was written for release 0.1.0.
 const holder: Holder = { client: "a", token: 1, heldFor: 0, leaseLeft: 0, mode: "shared" };

@@ -84,9 +84,6 @@ async function noStatementFollowsTheEndOfTheTransaction(database, lock) {
   });
 }
 
-const poolWarnings = [];
-process.on("warning", ({ message }) => poolWarnings.push(message));
-
 async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, lock) {
   const { host, port, user, database: name } = database.options ?? (database.pool ?? database).config.connectionConfig;
   const server = { host, port, user, database: name };
@@ -99,16 +96,13 @@ async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, 
   const taken = await (pool.getConnection?.() ?? pool.connect()), asked = new EventEmitter();
   once(asked, "asked").then(() => taken.release());
   await assert.rejects(fenced(pool, lock, () => Promise.all([query(pool), asked.emit("asked")])), { reason: "OTHER_CONNECTION" });
-  // Another pool, such as that of Knex, is refused if the callback never names its connection.
-  const other = () => query(database.promise?.() ?? database);
-  // eslint-disable-next-line no-unused-vars -- the unused parameter is the mistake
-  for (const work of [() => other(), async (tx) => { await other(); }, async function pay(tx) { await other(); }])
-    await assert.rejects(fenced(pool, lock, work), { reason: "OTHER_CONNECTION" });
-  const emptyBatch = async (tx) => { await other(); await Promise.all([].map(() => query(tx))); };
-  for (const work of [() => {}, emptyBatch, emptyBatch.bind(null), (...all) => emptyBatch(...all)])
+  // An empty batch is correct, whatever else it waits for, and whether or not its source names the connection.
+  const other = () => query(database.promise?.() ?? database), warnings = [], note = (warning) => warnings.push(warning);
+  process.on("warning", note);
+  for (const work of [() => {}, () => other(), async (tx) => { await other(); await Promise.all([].map(() => query(tx))); }])
     await fenced(pool, lock, work);
   await fenced(pool, lock, (tx) => Promise.all([query(tx), query(pool)]));
-  // An empty batch is correct, even while another request uses the pool.
+  // It is also correct while another request uses the pool.
   let began, finish;
   const otherRequest = new Promise((resolve) => { began = resolve; }).then(() => query(pool)).then(() => finish());
   await fenced(pool, lock, async (tx) => {
@@ -116,11 +110,8 @@ async function workThatUsesThePoolInsteadOfItsConnectionFails(driver, database, 
     await Promise.all([].map(() => query(tx)));
   });
   await otherRequest;
-  // It gets only the warning that is meant for work on another pool, which appears once for each callback.
-  await fenced(pool, lock, function anotherCallback(tx) { return Boolean(tx); });
-  await new Promise(setImmediate);
-  assert.match(poolWarnings.join(), /anotherCallback/);
-  assert.match(poolWarnings.join(), /did not use its connection/);
+  process.off("warning", note);
+  assert.deepEqual(warnings, []);
   await pool.end();
 }
 

@@ -1,12 +1,12 @@
 "use strict";
 // The player for Node.js: see ../play.py. It stays synchronous as long as the driver does.
 const { createHash } = require("node:crypto");
+const { once } = require("node:events");
 const fs = require("node:fs");
 const { inspect } = require("node:util");
 const mysql = require("mysql2");
 const pg = require("pg");
-const { Client, FenceError, InvalidArgument, LockLost, LostAfterCommit, claim, fenced, isRetryable, kit } = require("fencelock");
-const { recordOf } = require(require.resolve("fencelock").replace(/index\.js$/, "work-record"));
+const { Client, FenceError, InvalidArgument, LockLost, claim, fenced, isRetryable, kit } = require("fencelock");
 const checkFailedRollback = require("./failed_rollback");
 const connectFramework = require("./frameworks");
 const checkHabits = require("./habits");
@@ -19,7 +19,7 @@ const MODES = {
 const THROWN = new Error("of the work");
 const INPUT = fs.openSync("/dev/stdin"); // a module may make descriptor 0 non-blocking
 const clients = {}, locks = {};
-let driver, store, database, framework, form, latestLoss, latestRefusal, latestError;
+let driver, store, database, framework, form, latestLoss, latestLossAsCaught, latestRefusal, latestError;
 
 function work(connection) {
   fs.writeSync(1, "working\n");
@@ -72,19 +72,25 @@ const commands = {
     return work();
   }),
   is_valid: (_, key) => String(Number(locks[key].isValid())),
-  has_time: (_, key) => String(Number(locks[key].remaining > 0)),
-  check: (_, key) => locks[key].check(),
+  check: (_, key, need) => locks[key].check(waitOf(need)),
+  log(_, key) {
+    const lock = locks[key], { token, fastToken, remaining, loss, signal } = lock;
+    inspect([lock, JSON.stringify(lock), token, fastToken, remaining, loss, lock.isValid(), signal.aborted, signal.reason]);
+  },
   grant: (_, key, name, token) => { locks[key] = { name, token: BigInt(token) }; },
   release: (_, key) => locks[key].release(),
   token: (_, key) => String(locks[key].token),
   await_loss(_, key) {
-    const record = recordOf.get(locks[key]), { invalidAnswers } = record;
     while (locks[key].remaining > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
-    record.invalidAnswers = invalidAnswers; // the test has waited, and not the work
+  },
+  async await_signal(_, key) {
+    const derived = AbortSignal.any([locks[key].signal]);
+    if (!derived.aborted) await once(derived, "abort");
   },
   last_refusal: () => latestRefusal.message,
   last_loss: () => latestLoss.message,
   last_commit: () => latestLoss.commit,
+  last_retry: () => [false, true].map((afterCommit) => Number(isRetryable(latestLossAsCaught, { afterCommit }))).join(""),
   is_retryable: () => String(isRetryable(latestError)),
   busy: () => Promise.allSettled(Array.from({ length: 4 }, () => framework.rows(framework.pool, "SELECT 1"))),
   transaction: (_, timeout) => transact(waitOf(timeout)),
@@ -117,7 +123,7 @@ const commands = {
   example(_, _number, key, text) {
     const code = JSON.parse(text);
     const names = {
-      LostAfterCommit, isRetryable, client: clients[key], setTimeout: setImmediate,
+      isRetryable, client: clients[key], setTimeout: setImmediate,
       async pay(lock) {
         locks.held = lock;
         await work();
@@ -141,13 +147,14 @@ function answer(result) {
   fs.writeSync(1, `${typeof result === "string" ? result : "ok"}\n`);
 }
 
+const lossIn = (error) => (!error || error instanceof LockLost ? error : lossIn(error.cause));
+
 function answerError(error) {
   latestError = error;
-  if (error instanceof LockLost || error instanceof LostAfterCommit) latestLoss = error;
+  if (lossIn(error)) [latestLoss, latestLossAsCaught] = [lossIn(error), error];
   if (error instanceof FenceError) latestRefusal = error;
   if (error === THROWN) answer("thrown");
-  else if (error instanceof LockLost) answer("lost");
-  else if (error instanceof LostAfterCommit) answer("lost after commit");
+  else if (lossIn(error)) answer("lost");
   else if (error instanceof InvalidArgument) answer(`invalid ${error.field}`);
   else if (error instanceof FenceError) answer(`fence ${error.reason}`);
   else answer(`error ${JSON.stringify(inspect(error, { depth: 5 }))}`);
@@ -160,7 +167,7 @@ function serve(connection) {
     if (command === "") process.exit();
     if (command === "return") return undefined;
     if (command === "throw") throw THROWN;
-    if (command === "rethrow") throw latestError;
+    if (command === "rethrow") throw fields[0] === "wrapped" ? new Error("of the application", { cause: latestLoss }) : latestError;
     try {
       const result = commands[command](connection ?? database, ...fields);
       if (result instanceof Promise) return result.then(answer, answerError).then(() => serve(connection));
