@@ -49,8 +49,9 @@ int fl_fast_set_strict_prefixes(struct fl_fast *fast, const char *prefixes);
 int fl_fast_acquire(struct fl_fast *fast, struct fl_fast_hold *hold);
 /* For a hold that is held or being released. Calls on_released. */
 void fl_fast_release(struct fl_fast *fast, struct fl_fast_hold *hold);
-/* Releases a grant that another process of the same owner got. Set `name`, `owner` and `token`.
- * Calls on_released later, unless it returns FL_E_NOMEM or FL_E_CLOSED. */
+/* Releases a grant that another process of the same owner got. Set `name`, `owner` and `token`, or
+ * `request` if the token is unknown. Calls on_released later, unless it returns FL_E_NOMEM or
+ * FL_E_CLOSED. */
 int fl_fast_release_by_token(struct fl_fast *fast, struct fl_fast_hold *hold);
 /* Gets the holder of hold->name, and the waiters in hold->shown. Calls on_acquired with FL_E_HELD
  * and the holder, or with FL_E_NOT_FOUND; then on_done. FL_E_NOMEM, FL_E_CLOSED: no callbacks. */

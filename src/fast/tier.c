@@ -187,7 +187,7 @@ int fl_tier_release_by_token(struct fl_tier *tier, struct fl_fast_hold *hold, ui
 {
     int r = fl_tier__begin(tier, hold, bucket_of(tier, hold), FL_FAST_RELEASING);
 
-    hold->by_token = true;
+    hold->by_token = hold->token != 0;
     if (r == 0)
         begin_release(tier, hold, now_ms);
     return r;

@@ -124,6 +124,25 @@ class Faults(unittest.TestCase):
             self.acquire(session, name)
         self.assertEqual(self.redis("GET", LOCK + "L").split()[3], str(token))
 
+    def test_the_end_of_a_session_frees_the_key_of_its_failed_acquire(self):
+        for name, closes_first in ("failed before the close", False), ("in flight at the close", True):
+            with self.subTest(name):
+                stream = self.stream(ttl_ms=600_000)  # the key does not expire by itself
+                self.release_on(stream, self.hold(stream, "warm"), "warm")
+                self.ways[1].holds_answers = True
+                self.addCleanup(setattr, self.ways[1], "holds_answers", False)
+                stream.acquire(name, 2)
+                wait_for(lambda name=name: self.is_there(name), "the grant in Redis")
+                if closes_first:
+                    refusals = self.metric(1, "fencelock_fast_refusals_total")
+                    stream.say(close={})
+                    wait_for(lambda n=refusals: self.metric(1, "fencelock_fast_refusals_total") > n, "the timeout")
+                else:
+                    self.assertEqual(stream.hear("error").reason, "FAST_TIER_FAILED")
+                    stream.say(close={})
+                self.ways[1].holds_answers = False
+                wait_for(lambda name=name: not self.is_there(name), "the key to be freed")
+
     def test_after_a_long_partition_new_locks_are_renewed(self):
         holder = self.stream(ttl_ms=1500)
         token = self.hold(holder)

@@ -1,8 +1,23 @@
 /* Cleans up after a session has ended (K1). This deletes the keys in the session's list, including
  * the keys of calls that were undone, and then the list itself. The leader repeats its request
- * until a gateway confirms the clean-up. */
+ * until a gateway confirms the clean-up. No list has the keys of failed acquires, so the gateway
+ * that sent those remembers them itself. */
+#include <stdlib.h>
+#include <string.h>
+
 #include "base/assert.h"
 #include "gateway/fast/fast_internal.h"
+
+/* The number of failed acquires that are kept for a session. While Redis is down, every acquire
+ * fails, so the oldest are kept: only they can have reached it. The others' keys would expire. */
+#define STRAYS_MAX 64
+
+/* A key that a failed acquire may have left in Redis. Its token may be unknown. */
+struct stray {
+    struct fl_list in_session;
+    uint64_t request_id, failed_ms;
+    char name[];
+};
 
 static void read_page(struct fast_session *session);
 
@@ -95,4 +110,50 @@ void fl_fast__clean_up(struct fast_session *session, struct cleanup cleanup)
         return;
     session->cleanup = cleanup;
     read_page(session);
+}
+
+/* --- The keys of failed acquires --- */
+
+static void forget_stray(struct fast_session *session, struct stray *stray)
+{
+    session->n_strays--;
+    fl_list_remove(&stray->in_session);
+    free(stray);
+}
+
+void fl_fast__note_stray(struct fast_session *session, const char *name, uint64_t request_id)
+{
+    uint64_t now_ms = session->all->now_ms, key_ms = fl_fast__note_ms(session);
+    size_t size = strlen(name) + 1;
+    struct stray *stray;
+
+    FL_LIST_EACH(at, &session->strays)
+    {
+        stray = FL_CONTAINER_OF(at, struct stray, in_session);
+        if (stray->failed_ms + key_ms <= now_ms ||
+            (stray->request_id == request_id && strcmp(stray->name, name) == 0))
+            forget_stray(session, stray);
+    }
+    if (session->n_strays == STRAYS_MAX)
+        return;
+    stray = fl_xalloc(sizeof *stray + size);
+    *stray = (struct stray){.request_id = request_id, .failed_ms = now_ms};
+    memcpy(stray->name, name, size);
+    fl_list_append(&session->strays, &stray->in_session);
+    session->n_strays++;
+    if (session->state == SESSION_ENDED)
+        fl_fast__end_strays(session, session->lock_delay_ms == 0);
+}
+
+void fl_fast__end_strays(struct fast_session *session, bool deletes)
+{
+    FL_LIST_EACH(at, &session->strays)
+    {
+        struct stray *stray = FL_CONTAINER_OF(at, struct stray, in_session);
+        const struct entry entry = {.name = fl_str_from(stray->name)};
+
+        if (deletes)
+            fl_fast__free_key(session, &entry, 0)->request_id = stray->request_id;
+        forget_stray(session, stray);
+    }
 }

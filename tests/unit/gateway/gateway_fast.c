@@ -198,6 +198,77 @@ TEST(a_session_is_not_marked_without_its_list)
     assert_null(fl_fast_sessions_take_effect(gateway));
 }
 
+/* Session 1, which has no lock delay, asks for "a" on its stream, with request 9. Returns the order
+ * for Redis, and in `ret_end` the question about the session's end. */
+static struct fl_fast_effect *acquire_without_delay(struct fl_fast_effect **ret_end)
+{
+    send_request(1, (struct fl_request){
+                        .type = FL_REQ_ACQUIRE, .name = FL_STR("a"), .acquire.request_id = 9});
+    answer_as_leader(FL_FAST_FX_IDENTIFY, (struct fl_reply){.info.ttl_ms = TTL_MS});
+    *ret_end = expect(FL_FAST_FX_AWAIT_END);
+    return expect(FL_FAST_FX_ACQUIRE);
+}
+
+static void end_session(struct fl_fast_effect *end)
+{
+    step((struct fl_fast_event){.type = FL_FAST_EV_RESULT,
+                                .order = end,
+                                .reply = &(struct fl_reply){.answer = FL_ANS_SESSION_NOT_FOUND}});
+}
+
+static void expect_deletion_by_request(void)
+{
+    const struct fl_fast_effect *order = expect(FL_FAST_FX_DELETE);
+
+    assert_string_equal(order->name, "a");
+    assert_int_equal(order->number, 0);
+    assert_int_equal(order->request_id, 9);
+}
+
+TEST(the_key_of_an_acquire_without_an_answer_is_deleted_only_when_its_session_ends)
+{
+    struct fl_fast_effect *end;
+
+    answer(acquire_without_delay(&end), FL_E_UNREACHABLE, 0);
+    expect(FL_FAST_FX_ANSWER);
+    assert_null(fl_fast_sessions_take_effect(gateway));
+    end_session(end);
+    expect_deletion_by_request();
+}
+
+TEST(the_key_of_an_acquire_that_fails_after_its_session_has_ended_is_deleted)
+{
+    struct fl_fast_effect *end, *order = acquire_without_delay(&end);
+
+    end_session(end);
+    assert_true(expect(FL_FAST_FX_ACQUIRE)->is_stopped);
+    answer(order, FL_E_UNREACHABLE, 0);
+    expect_deletion_by_request();
+}
+
+TEST(the_key_of_an_acquire_that_could_not_be_listed_is_deleted_when_its_session_ends)
+{
+    struct fl_fast_effect *end;
+
+    answer(acquire_without_delay(&end), FL_OK, 7);
+    answer(expect(FL_FAST_FX_OPEN), FL_E_UNREACHABLE, 0);
+    assert_int_equal(expect(FL_FAST_FX_ANSWER)->reply.status, FL_REPLY_FAST_FAILED);
+    end_session(end);
+    expect_deletion_by_request();
+}
+
+TEST(the_key_of_a_failed_acquire_is_not_deleted_during_a_lock_delay)
+{
+    struct fl_fast_effect *end;
+
+    answer(acquire_without_delay(&end), FL_E_UNREACHABLE, 0);
+    expect(FL_FAST_FX_ANSWER);
+    step((struct fl_fast_event){
+        .type = FL_FAST_EV_SESSION_ENDED, .session.low = 1, .delay_ms = 500});
+    expect(FL_FAST_FX_READ_ALL);
+    assert_null(fl_fast_sessions_take_effect(gateway));
+}
+
 TEST(a_release_removes_the_entry_before_the_key_and_can_be_repeated)
 {
     hold();
