@@ -19,10 +19,39 @@ USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
 CHANGED = {
     "anUnusableTemporaryDirectoryNamesTheOptionThatHelps",  # -Djna.tmpdir is now -Dfencelock.tmpdir
     "aPlainThreadWaitsInTheLibraryButAForkJoinWorkerDoesNot",  # waits for the callback thread's stack to be empty
+    # LostAfterCommit is gone
+    "anUnknownDetailOfAnErrorIsEmpty", "onlyALossOrAnEndedTransactionIsRetryable",
+    # isValid() and is_valid() take no time
+    "aLossDoesNotHideTheErrorOfTheWork", "workThatStopsForLackOfTimeHasNotFinished", "aLackOfTimeExcusesNoError",
+    "workMayFindEnoughTimeLaterOrUseUpItsLease", "aLostLockRefusesAReentryAndCanBeLockedAgainAfterItsUnlock",
+    "aLostLockIsToldAndReplaced", "aClosedClientEndsWaitsAndRefusesCalls",
+    # isHeldByCurrentThread() is gone
+    "aNestedRetryGetsNoNewTokenHoweverOftenItAsks", "askingWhetherALostLockIsHeldThrowsAndSoDoesTheUnlockThatFollows",
+    "callersThatAskBeforeTheyUnlockUnwindAndTheThreadCanLockAgain", "aThreadReentersThroughAnyObjectAndKeepsItsToken",
 }
-# Leaves out the cases for Node.js that call koffi or private functions, which only the released package has.
-NODE_CASES = r'\"$0\"/*.test.js', (r"--test-skip-pattern='a thread that has ended|a watch pauses and resumes' "
-                                   r'\"$0/!(leftovers).test.js\"')
+# The same for Node.js, as parts of the names.
+NODE_CHANGED = [
+    "a thread that has ended", "a watch pauses and resumes",  # call koffi or private functions
+    "a released lock has no token",  # the token stays readable
+    "first used after the loss",  # the error of a plain release is not the signal's reason
+    "only errors that another attempt", "loop reports that it has stopped early",  # LostAfterCommit is gone
+    # isValid() takes no time
+    "a loss does not hide", "each time is in milliseconds", "lease is too short", "lease which is too short",
+    "an extension does not settle", "lack of time", "find enough time later",
+]
+# leftovers.test.js cannot load: it counts the objects of the private module relay.js, which the addon has replaced.
+NODE_CASES = r'\"$0\"/*.test.js', rf"--test-skip-pattern='{'|'.join(NODE_CHANGED)}' \"$0/!(leftovers).test.js\""
+# The upgrade steps without which the tests for Go do not compile: a pattern, and its replacement.
+GO_STEPS = [
+    (r".*LostAfterCommit.*\n", ""),
+    (r"\.(Describe|Names)\(", r".\1(noDeadline, "),
+    (r"\.(Describe|Names)Context\(", r".\1("),
+    (r"lost\.WithLoss\(lost\.Loss\(\)\), ", ""),
+    (r"new\(fencelock\.LockLost\)\.WithLoss\((.*)\),", r"&fencelock.LockLost{Loss: \1},"),
+    (r"\.Loss\(\)", ".Loss"),
+    (r"NewClientWithBackgroundRelease\(\s*fencelock\.Options\{",
+     "NewClient(fencelock.Options{BackgroundRelease: true, "),
+]
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]
 
@@ -32,6 +61,21 @@ def java_filter(build):
     sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/java/*Test.java"))
     names = CHANGED & set(re.findall(r"void (\w+)", sources))
     return [pathlib.Path(__file__).resolve().with_name("JUnitExcept.java"), ",".join(names)] if names else []
+
+
+def build_go_tests(old, directory):
+    """Builds the released tests on today's module, after the upgrade steps."""
+    module = "github.com/fencelock/fencelock/clients/go"
+    shutil.copytree(old.parent / "clients/go/internal/apitest", directory / "apitest")
+    for path in directory.glob("apitest/*.go"):
+        for pattern, replacement in GO_STEPS:
+            path.write_text(re.sub(pattern, replacement, path.read_text()))
+    (directory / "apitest/context_test.go").write_text(
+        'package apitest\nimport "context"\nvar noDeadline = context.Background()\n')
+    for step in (["mod", "init", f"{module}/user"], ["mod", "edit", "-replace", f"{module}={BUILD}/clients/go/package"],
+                 ["get", f"{module}@v0.13.0"],
+                 ["test", "-buildvcs=false", "-vet=off", "-c", "-o", "tests", "./apitest"]):
+        subprocess.run(["go", *step], cwd=directory, env=os.environ | {"GOPROXY": "off", "GOWORK": "off"}, check=True)
 
 
 class Mixed(unittest.TestCase):
@@ -75,7 +119,7 @@ class Mixed(unittest.TestCase):
     def run_users_on_new_libraries(self, old):
         """C and Java programs are not compiled again."""
         go = self.scratch() / "go"
-        subprocess.run([old.parent / "tests/clients/go/build", BUILD / "clients/go/package", go], check=True)
+        build_go_tests(old, go)
         paths = "tests/clients/python-installed", "tests/clients/node/node-installed", "clients/java/package"
         library = {"LD_LIBRARY_PATH": BUILD / "src/client"}
         loaded = subprocess.check_output(["ldd", old / "examples/leader"], env=os.environ | library, text=True)
