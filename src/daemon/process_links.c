@@ -207,7 +207,8 @@ void fl_process__gateway_on_members(void *ctx, struct fl_str members)
     memcpy(text, members.data, members.len);
     if (fl_options_parse_peers(&parsed, text)) {
         fl_timer_clear(thread->loop, &thread->search);
-        fl_peer_list_review(&thread->now->options, &parsed);
+        if (!thread->options->access_gateway) /* Its node reviews the same list. */
+            fl_peer_list_review(&thread->now->options, &parsed);
         for (size_t i = 0; i < FL_ARRAY_LEN(thread->remotes); i++) {
             struct remote *remote = &thread->remotes[i];
             const char *address = fl_options_peer(&parsed, remote->node_id);

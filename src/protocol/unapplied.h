@@ -9,7 +9,8 @@ enum fl_unapplied_kind {
     FL_UNAPPLIED_SETTINGS,    /* the last reload failed */
     FL_UNAPPLIED_TLS,         /* new TLS files are invalid */
     FL_UNAPPLIED_CERTIFICATE, /* other nodes refuse the certificate in use */
-    FL_UNAPPLIED_ACCESS,      /* the cluster has no access document, and the process needs one */
+    /* The process waits for an access document. Meanwhile it serves no metrics, so this is last. */
+    FL_UNAPPLIED_ACCESS,
     FL_UNAPPLIED_KINDS
 };
 
