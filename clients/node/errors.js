@@ -2,7 +2,7 @@
 /** @import { ErrorDetails } from "./index" */
 
 /** When isRetryable() accepts a LockLost. If several rules apply, the one that is later in this list wins. */
-const RETRY_RULES = /** @type {const} */ (["always", "if_interrupted", "after_commit", "never"]);
+const RETRY_RULES = /** @type {const} */ (["always", "after_commit", "never"]);
 /** @typedef {typeof RETRY_RULES[number]} RetryRule */
 
 /**

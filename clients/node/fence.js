@@ -65,7 +65,11 @@ class Fence {
     this.#records = [lock].flat().flatMap((each) => recordOf.get(each) ?? []);
     this.#counting = new Set([...this.#records, ...WorkRecord.enclosing()]);
     this.note("not_committed"); // Note this before calling claimsOf(), which can throw LockLost with the commit status.
-    this.#claims = claimsOf(lock, resource);
+    try {
+      this.#claims = claimsOf(lock, resource);
+    } catch (error) {
+      throw this.#reported(error);
+    }
     this.#patience = 2 * (Math.max(0, ...this.#records.map(({ ttl }) => ttl)) || DEFAULT_TTL);
   }
 
@@ -98,7 +102,14 @@ class Fence {
   failed(error) {
     this.close();
     if (error instanceof FenceError && UNFENCED_WRITES.includes(error.reason)) this.note("unknown");
-    for (const record of this.#records) record.report(error);
+    return this.#reported(error);
+  }
+
+  /** @param {unknown} error */
+  #reported(error) {
+    // The blocks further out add their facts only if the error leaves them.
+    const outer = WorkRecord.enclosing().slice(0, -1);
+    for (const record of this.#records) if (!outer.includes(record)) record.report(error);
     return error;
   }
 

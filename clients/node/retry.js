@@ -64,17 +64,10 @@ function canRetry(error, limit, groups) {
   const errors = withCauses(error);
   const outermost = errors.find((each) => each instanceof LockLost || membersOf(each).some(hasLoss));
   if (outermost instanceof LockLost) return RETRY_RULES.indexOf(outermost.retryRule) <= limit;
-  if (outermost) return groups.includes(outermost) || canRetryGroup(outermost, limit, [...groups, outermost]);
+  if (outermost)
+    return groups.includes(outermost) || membersOf(outermost).every((each) => canRetry(each, limit, [...groups, outermost]));
   if (error instanceof FencelockError) return isBlocked(error);
   return errors.some(isBlocked) || errors.some(isTransient) && !errors.some(isFailedRequest);
-}
-
-/** @param {any} group @param {number} limit @param {object[]} groups */
-function canRetryGroup(group, limit, groups) {
-  if (!hasLoss(group.suppressed)) return membersOf(group).every((member) => canRetry(member, limit, groups));
-  // The work's own loss shows what the release in `await using` could not know: that the work was interrupted.
-  return canRetry(group.suppressed, limit, groups)
-    && (!hasLoss(group.error) || canRetry(group.error, Math.max(limit, RETRY_RULES.indexOf("if_interrupted")), groups));
 }
 
 /**

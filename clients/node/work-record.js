@@ -149,7 +149,7 @@ class WorkRecord {
    */
   atRelease(lost, least) {
     const commit = later(COMMITS, lost.commit, least);
-    return this.report(new LockLost(lost), { commit, retryRule: commit === "not_committed" ? "always" : "if_interrupted" });
+    return this.report(new LockLost(lost), { commit, retryRule: commit === "not_committed" ? "always" : "after_commit" });
   }
 }
 

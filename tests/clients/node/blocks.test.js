@@ -171,7 +171,7 @@ test("a copy of a loss gets the same answer", async () => {
     assertLoss(copy, "unknown", WITH_OPTION);
 });
 
-test("`await using` is retried only if the work's own loss shows that it was interrupted", async () => {
+test("`await using` is retried only with the option, because an outer one may have committed", async () => {
   const errorOfUsing = (before, afterwards) => errorOf(async () => {
     await using lock = await client.acquire("disposed", WAIT);
     before(lock);
@@ -182,7 +182,7 @@ test("`await using` is retried only if the work's own loss shows that it was int
   assertLoss(await errorOfUsing(nothing, nothing), "unknown", WITH_OPTION);
   assertLoss(await errorOfUsing(nothing, (lock) => errorOf(() => commit(lock))), "unknown", WITH_OPTION);
   for (const [first, last, expected] of [
-    [nothing, check, BY_DEFAULT], [nothing, commit, BY_DEFAULT], [commit, check, WITH_OPTION],
+    [nothing, check, WITH_OPTION], [nothing, commit, WITH_OPTION], [commit, check, WITH_OPTION],
     [commit, fail(new LockLost("of another lock")), WITH_OPTION], [nothing, fail(new TypeError()), NEVER],
   ]) {
     const error = await errorOfUsing(first, last);
