@@ -137,6 +137,13 @@ def errors_in(error: Any) -> list[Any]:
     return [error]
 
 
+def _field(error: BaseException, name: str) -> object:
+    try:
+        return getattr(error, name)
+    except Exception:  # The __getattr__() of a program's own error may raise anything.
+        return None
+
+
 def unwrapped(error: BaseException) -> list[BaseException]:
     """Returns `error` and all exceptions that it wraps, since an ORM wraps the driver's error.
 
@@ -144,7 +151,7 @@ def unwrapped(error: BaseException) -> list[BaseException]:
     """
     errors = [error]
     for each in errors:
-        for inner in (each.__cause__, getattr(each, "orig", None), getattr(each, "cause", None), *each.args):
+        for inner in (each.__cause__, _field(each, "orig"), _field(each, "cause"), *each.args):
             if isinstance(inner, BaseException) and not any(inner is known for known in errors):
                 errors.append(inner)
     return errors

@@ -50,7 +50,7 @@ def note_write(lock: Grant) -> None:
     """Call it before a write is sent. Even a refused write may have been applied, because drivers repeat a request
     whose answer is lost. A claim alone changes none of the program's data.
     """
-    for record in with_enclosing(hold.record for hold in holds_of(lock)):
+    for record in with_enclosing([hold.record for hold in holds_of(lock)]):
         record.note("unknown")
 
 

@@ -1,5 +1,6 @@
 """Records the fences of the work under a lock. After a loss, they decide whether that work may be repeated."""
-from collections.abc import Iterable
+from collections.abc import Collection, Iterator
+from itertools import takewhile
 from typing import get_args
 
 from ._context import WorkVariable
@@ -71,10 +72,25 @@ def _running(record: WorkRecord | None) -> WorkRecord | None:
     return record
 
 
-def with_enclosing(given: Iterable[WorkRecord]) -> set[WorkRecord]:
-    """Returns the records that count a fence: those of its locks, and those of the blocks in which it runs."""
-    records, record = set(given), _latest.get()
+def _blocks_from(record: WorkRecord | None) -> Iterator[WorkRecord]:
     while record := _running(record):
-        records.add(record)
+        yield record
         record = record._outer
-    return records
+
+
+def with_enclosing(given: Collection[WorkRecord]) -> set[WorkRecord]:
+    """Returns the records that count a fence: those of its locks and of the blocks around them, and those of the blocks
+    in which it runs."""
+    return {*given, *_blocks_from(_latest.get()), *_around(given)}
+
+
+def innermost(given: Collection[WorkRecord]) -> set[WorkRecord]:
+    """Leaves out the blocks around another of these. They add their facts to an error only if it leaves them."""
+    return set(given) - _around(given)
+
+
+def _around(given: Collection[WorkRecord]) -> set[WorkRecord]:
+    found: set[WorkRecord] = set()
+    for record in given:
+        found.update(takewhile(lambda outer: outer not in found, _blocks_from(record._outer)))
+    return found

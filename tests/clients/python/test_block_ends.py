@@ -91,6 +91,41 @@ class Losses(Fenced):
             finally:
                 outer.release()
 
+    def test_a_lock_in_an_except_clause_leaves_the_handled_loss_alone(self):
+        with self.ends("not_committed", True):
+            try:
+                with self.client.lock(self.name) as lock:
+                    self.lose(lock)
+                    self.commit(lock)
+            except fencelock.LockLost:
+                other = self.client.lock(self.name + "/failures").acquire()
+                self.commit(other)
+                other.release()
+                raise
+
+    def test_an_inner_blocks_commit_on_another_thread_counts_for_the_outer_block(self):
+        def pay(inner):
+            with contextlib.closing(sqlite3.connect(":memory:")) as database:
+                database.executescript(fencelock.kit("sqlite"))
+                with fencelock.fenced(database, inner):
+                    pass
+
+        with self.ends("committed", False), self.client.lock(self.name) as outer:
+            with self.client.lock(self.name + "/inner") as inner:
+                self.thread()(pay, inner).result(PATIENCE)
+            self.lose(outer)
+            self.commit(outer)
+
+    def test_a_body_that_has_finished_is_not_repeated_if_the_inner_release_is_cancelled(self):
+        async def work():
+            client = self.connect(fencelock.aio.Client)
+            async with client.lock(self.name) as outer, client.lock(self.name + "/inner"):
+                self.lose(outer)
+                wait_for(lambda: asyncio.get_running_loop()._ready, "the cancellation to be due")
+
+        with self.ends("unknown", False):
+            asyncio.run(work())
+
     def test_a_block_that_has_released_its_lost_lock_itself_ends_with_the_loss(self):
         with self.ends("unknown", False), self.client.lock(self.name) as lock:
             self.lose(lock)
@@ -122,6 +157,19 @@ class Losses(Fenced):
             self.assertEqual(read(lock), held)
         self.client.close()
         self.assertEqual(read(lock), held)
+
+    def test_an_error_with_odd_attributes_stays_itself(self):
+        class Odd(Exception):
+            def __getattr__(self, name):
+                raise KeyError(name)
+
+        with self.assertRaises(Odd), self.client.lock(self.name):
+            raise Odd
+
+    def test_is_valid_with_a_time_shows_the_new_form(self):
+        with self.client.lock(self.name) as lock:
+            self.assertRaisesRegex(TypeError, "check", lock.is_valid, 1)
+            self.assertRaisesRegex(TypeError, "check", lock.is_valid, need=1)
 
     def test_the_name_lost_after_commit_shows_the_new_loop(self):
         for code in "import fencelock; fencelock.LostAfterCommit", "from fencelock import LostAfterCommit":
