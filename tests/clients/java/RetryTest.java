@@ -124,6 +124,14 @@ public class RetryTest {
     }
 
     @Test
+    public void anInnerBlocksFenceOnAnotherThreadCountsForTheOuterBlock() {
+        assertLoss(Commit.UNKNOWN, false, () -> client.acquire("job", ZERO).runAndClose(job -> {
+            client.acquire("account", ZERO).runAndClose(account -> CompletableFuture.runAsync(() -> claim(Fence.of(account))).join());
+            loseAndClaim(job);
+        }));
+    }
+
+    @Test
     public void aBlockOnAnotherThreadIgnoresTheThreadThatAcquiredItsLock() throws Exception {
         Lock lock = client.acquire("handed on", ZERO);
         claim(Fence.of("unrelated", 1));

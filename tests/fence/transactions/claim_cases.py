@@ -43,7 +43,7 @@ class ClaimCases(Blocking):
         self.assert_highest(self.name, self.token)
         if self.driver == "spring":  # which reports a missing transaction first
             self.transaction()
-        self.expect_loss("unknown", "claim", "a", "")
+        self.expect_loss("committed" if self.driver == "spring" else "unknown", "claim", "a", "")
 
     def test_a_block_with_a_claim_is_not_done_because_another_transaction_has_committed(self):
         name = self.name + "/block"
@@ -59,6 +59,16 @@ class ClaimCases(Blocking):
             self.lose("held", name)
             self.expect_loss("committed", "return")
             self.assert_payments(1, 2)
+
+    def test_a_refused_second_claim_can_be_repeated_only_if_the_rollback_is_seen(self):
+        self.expect("working", "block", "held", self.name + "/block")
+        self.database.claim(self.name + "/block", 2**62)
+        self.transaction()
+        self.expect("ok", "claim", "a", "")
+        self.expect("lost", "claim", "held", "")
+        for _ in "transaction", "block":
+            self.expect("lost", "rethrow")
+        self.expect("11" if self.driver == "spring" else "01", "last_retry")
 
     def test_a_stale_token_can_be_repeated(self):
         self.database.claim(self.name, self.token + 1)

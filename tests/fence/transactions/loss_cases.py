@@ -170,14 +170,20 @@ class LossCases:
             self.expect_end("committed", WITH_OPTION, "rethrow")
 
     def test_an_inner_loss_can_be_repeated_only_inside_the_block_that_has_committed(self):
-        for ending in [], ["wrapped"]:
+        for keys, ending in ("inner", []), ("inner", ["wrapped"]), ("held,inner", []):
             self.begin_block()
             self.pay_without_check()
             self.begin_block("inner")
             self.take("inner")
-            self.expect("lost", "fenced", "inner", "")
+            self.expect("lost", "fenced", keys, "")
             self.expect_end("not_committed", BY_DEFAULT, "rethrow")
             self.expect_end("committed", WITH_OPTION, "rethrow", *ending)
+
+    def test_a_refusal_reports_the_commits_of_all_the_locks_that_its_fence_was_given(self):
+        self.assertEqual(self.pay("a", 10), "ok")
+        self.lock("b", name=f"{self.name}/b")
+        self.take("b")
+        self.expect_end("committed", WITH_OPTION, "fenced", "a,b", "")
 
     def test_an_inner_block_that_has_run_to_its_end_is_not_repeated_by_the_outer_one(self):
         for lost in ["inner"], ["inner", "held"]:

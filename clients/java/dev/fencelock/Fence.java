@@ -328,6 +328,8 @@ public final class Fence {
         end.accept(mayHaveWritten ? Commit.UNKNOWN : Commit.NOT_COMMITTED);
         for (LockLost lost : LockLost.allIn(error)) {
             for (Lock lock : locks) {
+                if (locks.stream().anyMatch(other -> lock.record.encloses(other.record)))
+                    continue; // That block adds its facts only if the error leaves it.
                 lock.record.wasInterrupted = true;
                 lost.add(lock.record);
             }

@@ -12,10 +12,10 @@ final class WorkRecord {
     /** The number of transactions that were given the lock and are open, and can therefore still commit. */
     private int openFences;
     /** The thread of the work, or null if it is unknown or the work has ended. */
-    private ThreadRecord thread;
-    private long start;
+    private volatile ThreadRecord thread;
+    private volatile long start;
     /** Whether the work is that of runAndClose(). Otherwise, the thread has only acquired the lock, and may hand it on. */
-    private boolean isBlock;
+    private volatile boolean isBlock;
     /** Whether the block has failed, or a fence has thrown LockLost. */
     volatile boolean wasInterrupted;
     /** Whether the work of a block has returned. A plain close() cannot know that, because it also runs after an error. */
@@ -29,6 +29,9 @@ final class WorkRecord {
     }
 
     synchronized void end() {
+        // The blocks around this one count the fences that other threads have run with its lock.
+        if (isBlock && thread != null && (outcome != null || openFences > 0))
+            thread.note(openFences > 0 ? Commit.UNKNOWN.or(outcome) : outcome);
         outcome = withThread();
         thread = null;
     }
@@ -43,6 +46,12 @@ final class WorkRecord {
         if (mayHaveCommitted())
             thread.doubtErrorsSince(start);
         end();
+    }
+
+    /** Returns whether both are blocks that still run, and this one is further out. */
+    boolean encloses(WorkRecord inner) {
+        ThreadRecord ours = thread;
+        return isBlock && inner.isBlock && ours != null && ours == inner.thread && start < inner.start;
     }
 
     synchronized void note(Commit later) {

@@ -1,7 +1,6 @@
 package dev.fencelock.spring;
 
 import dev.fencelock.Client;
-import dev.fencelock.Commit;
 import dev.fencelock.Fence;
 import dev.fencelock.FenceException;
 import dev.fencelock.InvalidArgument;
@@ -16,7 +15,6 @@ import java.util.Map;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
-import java.util.function.Consumer;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.aopalliance.aop.Advice;
@@ -62,30 +60,6 @@ final class LockedCalls {
         @Override
         public void beforeCompletion() {
             mayJoin = false;
-        }
-    }
-
-    /** Tells a fence how its transaction has ended, so that a loss can be retried after a rollback. */
-    private static final class Outcome implements TransactionSynchronization {
-        private final Consumer<Commit> end;
-        /** Spring also reports a rollback after some failed commits, which the database may have carried out. */
-        private boolean mayHaveCommitted;
-
-        Outcome(Consumer<Commit> end) {
-            this.end = end;
-        }
-
-        @Override
-        public void beforeCommit(boolean isReadOnly) {
-            mayHaveCommitted = true;
-        }
-
-        @Override
-        public void afterCompletion(int status) {
-            if (status == STATUS_COMMITTED)
-                end.accept(Commit.COMMITTED);
-            else
-                end.accept(mayHaveCommitted ? Commit.UNKNOWN : Commit.NOT_COMMITTED);
         }
     }
 
@@ -207,9 +181,7 @@ final class LockedCalls {
             .filter(bound -> bound.getKey() instanceof DataSource && bound.getValue() != call.earlierResources.get(bound.getKey()))
             .map(Map.Entry::getKey).toList();
         begun.forEach(dataSource -> aspects.check((DataSource) dataSource));
-        Fence fence = Fence.of(call.lock);
-        SpringFence.fence(fence, begun.size() == 1 ? (DataSource) begun.get(0) : SpringFence.onlyDataSource(), connection ->
-            TransactionSynchronizationManager.registerSynchronization(new Outcome(fence.claimUntilEnd(connection))));
+        SpringFence.fence(Fence.of(call.lock), begun.size() == 1 ? (DataSource) begun.get(0) : SpringFence.onlyDataSource());
     }
 
     private Lock acquire(LockedMethod method, List<String> names) {

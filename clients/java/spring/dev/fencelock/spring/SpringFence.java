@@ -1,5 +1,6 @@
 package dev.fencelock.spring;
 
+import dev.fencelock.Commit;
 import dev.fencelock.Fence;
 import dev.fencelock.FenceException;
 import dev.fencelock.InvalidArgument;
@@ -44,6 +45,30 @@ public final class SpringFence {
         }
     }
 
+    /** Tells a fence how its transaction has ended, so that a loss can be retried after a rollback. */
+    private static final class Outcome implements TransactionSynchronization {
+        private final Consumer<Commit> end;
+        /** Spring also reports a rollback after some failed commits, which the database may have carried out. */
+        private boolean mayHaveCommitted;
+
+        Outcome(Consumer<Commit> end) {
+            this.end = end;
+        }
+
+        @Override
+        public void beforeCommit(boolean isReadOnly) {
+            mayHaveCommitted = true;
+        }
+
+        @Override
+        public void afterCompletion(int status) {
+            if (status == STATUS_COMMITTED)
+                end.accept(Commit.COMMITTED);
+            else
+                end.accept(mayHaveCommitted ? Commit.UNKNOWN : Commit.NOT_COMMITTED);
+        }
+    }
+
     private static final boolean HAS_JPA = isPresent("jakarta.persistence.EntityManager")
         && isPresent("org.springframework.orm.jpa.EntityManagerHolder");
 
@@ -77,10 +102,7 @@ public final class SpringFence {
      * open transaction.
      */
     public static void fence(Fence fence, DataSource dataSource) {
-        fence(fence, dataSource, required(fence, "fence")::claim);
-    }
-
-    static void fence(Fence fence, DataSource dataSource, Consumer<Connection> claim) {
+        required(fence, "fence");
         Connection connection = connectionOf(required(dataSource, "dataSource"));
         boolean isRepeated = TransactionSynchronizationManager.getSynchronizations().stream().anyMatch(earlier ->
             earlier instanceof Claimed claimed && claimed.connection == connection && claimed.fence.includes(fence));
@@ -88,7 +110,11 @@ public final class SpringFence {
             PersistenceContexts.prepareForClaim(dataSource, connection);
         // Claim again even if this is a repetition, because the rollback of a savepoint may have undone the first
         // claim.
-        claim.accept(connection);
+        Consumer<Commit> end = fence.claimUntilEnd(connection);
+        if (isRepeated)
+            end.accept(Commit.NOT_COMMITTED); // The first claim reports the outcome.
+        else
+            TransactionSynchronizationManager.registerSynchronization(new Outcome(end));
         MyBatisSessions.clearCaches();
         if (!isRepeated)
             TransactionSynchronizationManager.registerSynchronization(
