@@ -19,12 +19,25 @@ USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
 CHANGED = {
     "anUnusableTemporaryDirectoryNamesTheOptionThatHelps",  # -Djna.tmpdir is now -Dfencelock.tmpdir
     "aPlainThreadWaitsInTheLibraryButAForkJoinWorkerDoesNot",  # waits for the callback thread's stack to be empty
+    "test_a_commit_is_not_forgotten_when_another_thread_notes_its_own_transaction",  # calls a private method
+    "test_a_future_of_a_pool_is_refused_and_cancelled_unless_it_is_done",  # it is no longer cancelled
     # LostAfterCommit is gone
     "anUnknownDetailOfAnErrorIsEmpty", "onlyALossOrAnEndedTransactionIsRetryable",
+    "test_a_block_speaks_for_the_losses_in_a_group", "test_work_that_saw_no_sign_of_the_loss_has_finished",
+    "test_a_release_by_the_listener_does_not_make_committed_work_repeat",
+    "test_the_block_of_an_election_has_not_finished_with_an_inner_block",
+    "test_work_that_asks_in_order_to_extend_its_lease_has_finished",
+    # a loss after a commit is retried only with the option
+    "test_a_loop_that_stops_at_any_sign_of_the_loss_gets_lock_lost",
+    "test_a_task_that_swallows_the_cancellation_gets_lock_lost",
     # isValid() and is_valid() take no time
     "aLossDoesNotHideTheErrorOfTheWork", "workThatStopsForLackOfTimeHasNotFinished", "aLackOfTimeExcusesNoError",
     "workMayFindEnoughTimeLaterOrUseUpItsLease", "aLostLockRefusesAReentryAndCanBeLockedAgainAfterItsUnlock",
     "aLostLockIsToldAndReplaced", "aClosedClientEndsWaitsAndRefusesCalls",
+    "test_a_lack_of_time_excuses_no_error_of_the_work", "test_each_time_is_in_seconds", "test_usual_forms",
+    "test_it_gets_lock_lost_even_if_the_lock_lasts_until_its_release", "test_work_may_use_up_its_lease",
+    "test_so_does_one_that_stops_because_too_little_time_is_left",
+    "test_work_that_found_enough_time_later_gets_no_error",
     # isHeldByCurrentThread() is gone
     "aNestedRetryGetsNoNewTokenHoweverOftenItAsks", "askingWhetherALostLockIsHeldThrowsAndSoDoesTheUnlockThatFollows",
     "callersThatAskBeforeTheyUnlockUnwindAndTheThreadCanLockAgain", "aThreadReentersThroughAnyObjectAndKeepsItsToken",
