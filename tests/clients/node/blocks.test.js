@@ -140,7 +140,7 @@ test("a block adds its commit to a loss in a cause or a group", async () => {
     (lost) => new Error("wrapped", { cause: lost }),
     (lost) => Object.assign(new Error("of the database", { cause: lost }), { code: "40001" }),
     (lost) => new Error("wrapped", { cause: new AggregateError([{ code: "40001" }, new Error("wrapped", { cause: lost })]) }),
-    (lost) => new SuppressedError(new Error("of a clean-up"), lost),
+    (lost) => new SuppressedError({ code: "40001" }, lost),
     (lost) => new SuppressedError(lost, { code: "40001" }),
   ]) {
     const lost = new LockLost("of another lock", { cause: { code: "FL001" } }), error = wrap(lost);
