@@ -107,7 +107,7 @@ class Fence {
 
   /** @param {unknown} error */
   #reported(error) {
-    // The blocks further out add their facts only if the error leaves them.
+    // The blocks further out add their facts only when they end.
     const outer = WorkRecord.enclosing().slice(0, -1);
     for (const record of this.#records) if (!outer.includes(record)) record.report(error);
     return error;

@@ -49,6 +49,11 @@ class WorkRecord {
   /** How many fenced transactions are still open, and can therefore still commit. */
   #openFences = 0;
   /**
+   * The losses of inner blocks, which the work may keep and throw after this block.
+   * @type {WeakRef<LockLost>[]}
+   */
+  #innerLosses = [];
+  /**
    * The error of a claim that was not awaited. The lock's block fails with it, even if the process ignores unhandled
    * rejections.
    * @type {Error | undefined}
@@ -82,6 +87,9 @@ class WorkRecord {
       return await blocks.run([...blocks.getStore()?.filter(({ record }) => record) ?? [], own], work);
     } finally {
       own.record = undefined;
+      for (const lost of this.#innerLosses.splice(0)) this.report(lost.deref(), NO_FACTS);
+      // The blocks around this one also count the fences that were given its lock in another context.
+      if (this.#commit) for (const outer of WorkRecord.enclosing()) outer.note(this.#facts.commit);
     }
   }
 
@@ -126,6 +134,8 @@ class WorkRecord {
       if (ending) {
         source.settled = [this.#facts, ending].reduce(combine, source.settled);
         source.records.delete(this);
+        const outer = WorkRecord.enclosing().at(-1);
+        if (outer) outer.#innerLosses = [...outer.#innerLosses.filter((each) => each.deref()), new WeakRef(lost)];
       }
       Object.assign(lost, Array.from(source.records, (record) => record.#facts).reduce(combine, source.settled));
     }

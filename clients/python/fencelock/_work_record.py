@@ -2,6 +2,7 @@
 from collections.abc import Collection, Iterator
 from itertools import takewhile
 from typing import get_args
+from weakref import WeakSet
 
 from ._context import WorkVariable
 from ._errors import Commit, LockLost, losses_in
@@ -12,6 +13,9 @@ _latest: WorkVariable[WorkRecord | None] = WorkVariable("fencelock.latest_block"
 
 class WorkRecord:
     """The fences that were given a lock, or that ran inside its block. Several threads may run them."""
+
+    # The losses of inner blocks, which the work may keep and raise after this block. The first one creates the set.
+    _inner_losses: WeakSet[LockLost] | None = None
 
     def __init__(self) -> None:
         self._commits: set[Commit] = set()
@@ -28,6 +32,8 @@ class WorkRecord:
     def end_block(self, has_finished: bool) -> None:
         self._outer, self._is_block_running = _running(self._outer), False
         self.has_finished = has_finished
+        for lost in self._inner_losses.copy() if self._inner_losses else ():
+            self.add_to(lost)
 
     def note(self, commit: Commit) -> None:
         self._commits.add(commit)
@@ -56,6 +62,8 @@ class WorkRecord:
         """Makes `lost`, which may concern another lock, cover this work too. Returns `lost`."""
         lost.commit = max(lost.commit, self.commit, key=get_args(Commit).index)
         lost._records = lost._records | {self}
+        if outer := _running(self._outer):
+            vars(outer).setdefault("_inner_losses", WeakSet()).add(lost)
         return lost
 
     def note_failure(self, error: BaseException | None) -> None:
@@ -85,7 +93,7 @@ def with_enclosing(given: Collection[WorkRecord]) -> set[WorkRecord]:
 
 
 def innermost(given: Collection[WorkRecord]) -> set[WorkRecord]:
-    """Leaves out the blocks around another of these. They add their facts to an error only if it leaves them."""
+    """Leaves out the blocks around another of these. They add their facts to an error only when they end."""
     return set(given) - _around(given)
 
 

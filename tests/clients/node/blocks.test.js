@@ -150,6 +150,15 @@ test("a block adds its commit to a loss in a cause or a group", async () => {
   }
 });
 
+test("a block counts what an inner block's lock has committed in another context", async () => {
+  const outside = AsyncResource.bind((work) => work());
+  assertLoss(await errorOfBlock(async (job) => {
+    await client.withLock("account", WAIT, (account) => outside(() => commit(account)));
+    await lose(job);
+    job.check();
+  }), "committed", WITH_OPTION);
+});
+
 test("the outermost loss of a chain decides, and a group needs all of its members", () => {
   const early = new LockLost("a fake"), late = new LockLost("a fake", { commit: "committed" });
   const circular = new AggregateError([early]);

@@ -329,7 +329,7 @@ public final class Fence {
         for (LockLost lost : LockLost.allIn(error)) {
             for (Lock lock : locks) {
                 if (locks.stream().anyMatch(other -> lock.record.encloses(other.record)))
-                    continue; // That block adds its facts only if the error leaves it.
+                    continue; // That block adds its facts only when it ends.
                 lock.record.wasInterrupted = true;
                 lost.add(lock.record);
             }

@@ -29,6 +29,9 @@ final class WorkRecord {
     }
 
     synchronized void end() {
+        // The work may have kept the losses of inner blocks, to throw them later.
+        if (hasReturned && thread != null && mayHaveCommitted())
+            thread.doubtErrorsSince(start);
         // The blocks around this one count the fences that other threads have run with its lock.
         if (isBlock && thread != null && (outcome != null || openFences > 0))
             thread.note(openFences > 0 ? Commit.UNKNOWN.or(outcome) : outcome);
