@@ -62,10 +62,10 @@ class ClaimCases(Blocking):
 
     def test_a_refused_second_claim_can_be_repeated_only_if_the_rollback_is_seen(self):
         self.expect("working", "block", "held", self.name + "/block")
-        self.database.claim(self.name + "/block", 2**62)
+        self.database.claim(self.name, 2**62)
         self.transaction()
-        self.expect("ok", "claim", "a", "")
-        self.expect("lost", "claim", "held", "")
+        self.expect("ok", "claim", "held", "")
+        self.expect("lost", "claim", "a", "")
         for _ in "transaction", "block":
             self.expect("lost", "rethrow")
         self.expect("11" if self.driver == "spring" else "01", "last_retry")

@@ -75,7 +75,15 @@ class Sql(Recipe, unittest.TestCase):
     recipe = "sql"
 
 
-class Sqlx(Recipe, unittest.TestCase):
+class OwnTransaction(Recipe):
+    def test_a_pause_inside_the_transaction_pays_once(self):
+        """The package cannot see that this transaction has rolled back, so the page's loop returns the loss."""
+        bobs_answer, alices_answer = self.pause_inside_the_transaction("page")
+        self.assertRegex(alices_answer, '^error "account/7: the lease expired')
+        self.assertEqual((bobs_answer, self.totals()), ("ok", (1, 1)))
+
+
+class Sqlx(OwnTransaction, unittest.TestCase):
     recipe = "sqlx"
 
 
@@ -83,11 +91,11 @@ class Pgx(Recipe, unittest.TestCase):
     recipe = "pgx"
 
 
-class PgxClaim(Recipe, unittest.TestCase):
+class PgxClaim(OwnTransaction, unittest.TestCase):
     recipe = "pgx-claim"
 
 
-class Gorm(Recipe, unittest.TestCase):
+class Gorm(OwnTransaction, unittest.TestCase):
     recipe = "gorm"
 
 
