@@ -31,9 +31,12 @@ class WorkRecord:
 
     def end_block(self, has_finished: bool) -> None:
         self._outer, self._is_block_running = _running(self._outer), False
-        self.has_finished = has_finished
         for lost in self._inner_losses.copy() if self._inner_losses else ():
-            self.add_to(lost)
+            if self.may_be_done:  # So far, only the fences count.
+                self.add_to(lost)
+            else:
+                self._tell_outer_block(lost)
+        self.has_finished = has_finished
 
     def note(self, commit: Commit) -> None:
         self._commits.add(commit)
@@ -62,9 +65,12 @@ class WorkRecord:
         """Makes `lost`, which may concern another lock, cover this work too. Returns `lost`."""
         lost.commit = max(lost.commit, self.commit, key=get_args(Commit).index)
         lost._records = lost._records | {self}
+        self._tell_outer_block(lost)
+        return lost
+
+    def _tell_outer_block(self, lost: LockLost) -> None:
         if outer := _running(self._outer):
             vars(outer).setdefault("_inner_losses", WeakSet()).add(lost)
-        return lost
 
     def note_failure(self, error: BaseException | None) -> None:
         """Call it for an error that ends the work, or one of its fences."""

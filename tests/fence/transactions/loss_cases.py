@@ -180,15 +180,17 @@ class LossCases:
             self.expect_end("committed", WITH_OPTION, "rethrow", *ending)
 
     def test_a_loss_that_the_work_keeps_learns_of_its_blocks_commit_when_that_ends(self):
-        self.begin_block()
-        self.pay_without_check()
-        self.begin_block("inner")
-        self.take("inner")
-        self.expect("lost", "fenced", "inner", "")
-        self.expect_end("not_committed", BY_DEFAULT, "rethrow")
-        self.expect("ok", "return")
-        self.expect("committed|unknown", "last_commit")
-        self.expect(WITH_OPTION, "last_retry")
+        for pays, commit, retry in (True, "committed|unknown", WITH_OPTION), (False, "not_committed", BY_DEFAULT):
+            self.begin_block()
+            if pays:
+                self.pay_without_check()
+            self.begin_block("inner")
+            self.take("inner")
+            self.expect("lost", "fenced", "inner", "")
+            self.expect_end("not_committed", BY_DEFAULT, "rethrow")
+            self.expect("ok", "return")
+            self.expect(commit, "last_commit")
+            self.expect(retry, "last_retry")
 
     def test_a_refusal_reports_the_commits_of_all_the_locks_that_its_fence_was_given(self):
         self.assertEqual(self.pay("a", 10), "ok")
