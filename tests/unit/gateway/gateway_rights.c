@@ -451,7 +451,7 @@ TEST_WITH(among_strangers_an_open_document_only_lets_holders_keep_their_locks, s
 static bool is_healthy(struct rig *rig)
 {
     rig_pass(rig, 150); /* a tick */
-    return rig_is_serving;
+    return rig_is_serving && !rig_is_closed;
 }
 
 static void assert_closed(struct rig *rig)
