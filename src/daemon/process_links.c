@@ -51,36 +51,19 @@ static void remote_reset(void *ctx, const char *why)
     fl_dialer_reset(remote->dialer, why);
 }
 
-static size_t count_members(const struct fl_handshake *theirs)
-{
-    char address[FL_HANDSHAKE_ADDRESS_MAX + 1];
-    const char *at = theirs->members;
-    uint64_t server;
-    size_t n = 0;
-
-    while (fl_handshake_next_member(&at, &server, address))
-        n++;
-    return n;
-}
-
-static int check_instance(struct remote *remote, const struct fl_handshake *theirs)
+static int check_instance(struct remote *remote, uint64_t instance)
 {
     struct gateway_thread *thread = remote->thread;
     uint64_t ours = thread->driver != NULL ? fl_driver_instance(thread->driver) : 0;
     uint64_t reported[FL_ARRAY_LEN(thread->remotes)];
-    const size_t n = FL_ARRAY_LEN(reported);
 
-    remote->instance = theirs->instance;
-    for (size_t i = 0; i < n; i++)
+    remote->instance = instance;
+    for (size_t i = 0; i < FL_ARRAY_LEN(reported); i++)
         reported[i] = thread->remotes[i].instance;
     if (thread->instance == 0)
-        thread->instance = fl_cluster_id_of_majority(reported, n, thread->options->n_peers);
-    /* An access gateway's own node decides if most of that node's members agree (ID9). After a
-     * restore, they are fewer than the nodes in its `peer` list. */
-    if (thread->instance == 0 && remote->node_id == thread->options->beside_node_id &&
-        fl_cluster_id_of_majority(reported, n, count_members(theirs)) == theirs->instance)
-        thread->instance = theirs->instance;
-    return fl_cluster_id_admit(ours != 0 ? ours : thread->instance, theirs->instance);
+        thread->instance =
+            fl_cluster_id_of_majority(reported, FL_ARRAY_LEN(reported), thread->options->n_peers);
+    return fl_cluster_id_admit(ours != 0 ? ours : thread->instance, instance);
 }
 
 static void remote_introduce(void *ctx, struct fl_handshake *ours)
@@ -114,7 +97,7 @@ static int remote_meet(void *ctx, const struct fl_handshake *theirs, const char 
     if (verdict == FL_PEER_WELCOME && driver != NULL && fl_driver_meets_old_copy(driver, theirs))
         verdict = FL_PEER_ROLLED_BACK;
     if (verdict == FL_PEER_WELCOME) {
-        r = check_instance(remote, theirs);
+        r = check_instance(remote, theirs->instance);
         verdict = r == FL_E_WRONG_PEER ? FL_PEER_WRONG_CLUSTER : FL_PEER_WELCOME;
     }
     *ret_why = verdict == FL_PEER_REMOVED ? "it does not count this node as a member"

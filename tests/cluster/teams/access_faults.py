@@ -118,7 +118,9 @@ class Restore(Secured):
                             f"peer = 1={peer}\npeer = 2={free_address()}\npeer = 3={free_address()}\n")
         run(TOOL, "restore", "saved", "--config", settings, "--access=no-secrets", cwd=self.dir, env=environment())
         with Daemon("--config", settings).await_ready() as daemon:
-            secret = run(TOOL, "team", "rotate", "ops", "--config", settings, env=environment()).stdout.strip()
+            rotate = TOOL, "team", "rotate", "ops", "--config", settings
+            run(*rotate, "--timeout=1s", env=environment(), code=69)
+            secret = run(*rotate, f"--peer=1={peer}", env=environment()).stdout.strip()
             run(TOOL, "team", "ls", env=environment(ENDPOINTS=daemon.grpc, CREDENTIAL=secret))
 
     def test_a_backup_from_before_the_import_takes_a_document(self):
