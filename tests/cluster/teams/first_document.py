@@ -69,7 +69,8 @@ class OpenCluster(Secured):
         self.reload("rules = cluster")
         self.await_readiness(503)
         with grpc.secure_channel(self.bed.endpoints([1]), self.certs.credentials()) as channel:
-            self.assertEqual(channel.unary_unary(f"{HEALTH}/Check")(b"", PATIENCE), NOT_SERVING)
+            check = channel.unary_unary(f"{HEALTH}/Check")
+            wait_for(lambda: check(b"", PATIENCE) == NOT_SERVING, "the gateway's next tick, which sets its health")
             self.assertEqual(next(channel.unary_stream(f"{HEALTH}/Watch")(b"", PATIENCE)), SERVING)
 
     def test_a_stream_is_sent_to_other_nodes_when_the_wait_begins(self):
