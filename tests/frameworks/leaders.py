@@ -426,8 +426,8 @@ class Go(StandAlone, unittest.TestCase):
     def test_control_without_its_last_line_hides_it(self):
         self.assertNotIn("a bug", self.log_of_sigterm_in_the_pause_after_an_error({"log.Print(err)": ""}))
 
-    def test_work_that_returns_the_error_of_check_stays_a_candidate_in_an_outage(self):
-        token = self.start({"2 * time.Second": "5 * time.Second"})
+    def test_work_that_hides_the_error_of_check_stays_a_candidate_in_an_outage(self):
+        token = self.start({"return err\n": "return nil\n", "2 * time.Second": "5 * time.Second"})
         self.bed.kill(*self.bed.nodes)
         self.program.await_log(NAME)  # the end of the term
         for node in self.bed.nodes:
