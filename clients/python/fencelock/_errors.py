@@ -10,6 +10,8 @@ if TYPE_CHECKING:
 Info = str | _native.ErrorInfo
 # The outcome of a fenced transaction. When outcomes are combined, the one that is later in this list wins.
 Commit = Literal["not_committed", "unknown", "committed"]
+# When a loss may be retried: by default, only with is_retryable(after_commit=True), or not at all.
+Retry = Literal["always", "after_commit", "never"]
 CLOSED, STALE, CONFLICT, FORKED = -14, -19, -28, -29
 
 
@@ -56,25 +58,32 @@ class LockLost(Error):
     reports whether a fenced transaction was committed under the lock."""
 
     code, reason = -20, "LOST"
-    __slots__ = "_records", "_may_be_done", "_is_mistake"
+    __slots__ = "_records", "_retry"
 
-    def __init__(self, info: Info = "", *, cause: LostCause | None = None, commit: Commit = "unknown",
-                 **details: Any):
+    def __init__(self, info: Info = "", retry: Retry = "always", *, cause: LostCause | None = None,
+                 commit: Commit = "unknown", **details: Any):
         super().__init__(info, **details)
         self.cause, self.commit = cause, commit
         # The work that this error covers. It is asked late, because a transaction that is open now may yet roll back.
         self._records: frozenset[WorkRecord] = frozenset()
-        self._may_be_done = False  # Set by a plain release, which cannot know whether the work has run to its end.
-        self._is_mistake = False  # Whether the program has used a lock that it had released.
+        self._retry = retry  # The most that the records may allow.
+
+    @property
+    def args(self) -> tuple[Any, ...]:
+        """Celery rebuilds an error from these alone, so they also say if it is not retryable."""
+        retry = self._allowed_retry()
+        return super().args if retry == "always" else (str(self), retry)
+
+    @args.setter
+    def args(self, args: tuple[Any, ...]) -> None:
+        Exception.__init__(self, *args)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """A copy keeps the answer of is_retryable(), but not the records."""
-        facts = {"_may_be_done": not self._is_retryable(after_commit=False), "_is_mistake": self._is_mistake}
-        return type(self), self.args, vars(self) | facts
+        return type(self), self.args, vars(self)
 
-    def _is_retryable(self, after_commit: bool) -> bool:
-        may_be_done = self._may_be_done or self.commit == "committed" or any(each.may_be_done for each in self._records)
-        return not self._is_mistake and (after_commit or not may_be_done)
+    def _allowed_retry(self) -> Retry:
+        may_be_done = self.commit == "committed" or any(each.may_be_done for each in self._records)
+        return "after_commit" if may_be_done and self._retry == "always" else self._retry
 
 
 class FenceError(Error):

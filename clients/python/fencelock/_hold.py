@@ -185,10 +185,8 @@ class Hold(Query):
     def used_after_release(self) -> LockLost:
         if not self.was_released_in_time:
             return self.lost(otherwise="the lock was lost before its release")
-        mistake = self.record.add_to(LockLost(f"{self.name}: your program has already released this lock. Do this "
-                                              "work inside its `with` block, or before release()"))
-        mistake._is_mistake = True
-        return mistake
+        return self.record.add_to(LockLost(f"{self.name}: your program has already released this lock. Do this "
+                                           "work inside its `with` block, or before release()", "never"))
 
     def refuse_unused_fence(self) -> None:
         if self.unused_fence:

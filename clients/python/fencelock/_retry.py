@@ -84,7 +84,7 @@ def is_retryable(error: BaseException, *, after_commit: bool = False) -> bool:
 def _is_transient(error: BaseException, after_commit: bool) -> bool:
     chain = unwrapped(error)
     if isinstance(ours := next((each for each in chain if isinstance(each, Error)), None), LockLost):
-        return ours._is_retryable(after_commit)
+        return ours._allowed_retry() in (("always", "after_commit") if after_commit else ("always",))
     for each in chain:
         if each is ours:
             return isinstance(each, FenceError) and each.reason in ("BLOCKED", "OUTDATED_READ")

@@ -1,14 +1,21 @@
 """How a block ends after a loss or with a dropped fence. tests/fence/transactions has the cases for all languages."""
 import asyncio
 import contextlib
+import json
 import pickle
 import sqlite3
 import types
 import warnings
 
+import celery
 import fencelock
 from case import Case
 from rig import PATIENCE, wait_for
+
+
+def through_celery(error):
+    backend = celery.Celery(set_as_current=False).backend
+    return backend.exception_to_python(json.loads(json.dumps(backend.prepare_exception(error, "json"))))
 
 
 class Fenced(Case):
@@ -35,6 +42,9 @@ class Losses(Fenced):
         for lost in caught.exception, pickle.loads(pickle.dumps(caught.exception)):
             self.assertEqual((lost.commit, fencelock.is_retryable(lost)), (commit, is_retryable))
             self.assertTrue(fencelock.is_retryable(lost, after_commit=True))
+        rebuilt = through_celery(caught.exception)
+        self.assertEqual((str(rebuilt), fencelock.is_retryable(rebuilt)), (str(caught.exception), is_retryable))
+        self.assertTrue(fencelock.is_retryable(rebuilt, after_commit=True))
 
     def test_a_cancelled_task_is_repeated_unless_it_has_committed_or_swallowed_the_cancellation(self):
         async def work(commits, swallowed=()):
