@@ -50,8 +50,8 @@ struct cli_common {
     const char *endpoints; /* NULL: FENCELOCK_ENDPOINTS, or the default */
     uint32_t timeout_ms;
     bool json;
-    bool ignores_client_conf; /* an option has chosen another way to the cluster */
-    int exit_code;            /* -1: continue; else the command returns this code */
+    bool uses_peer_port; /* instead of client.conf and the client port */
+    int exit_code;       /* -1: continue; else the command returns this code */
     struct fl_client *client;
 };
 #define CLI_COMMON_INIT(command) {(command), .timeout_ms = 5000, .exit_code = -1}

@@ -348,7 +348,7 @@ bool cli_parse(struct cli_common *common, int argc, char **argv, const struct cl
     }
     if (common->exit_code == -1 && common->timeout_ms == 0)
         cli_usage_error(common, "--timeout must be greater than 0");
-    if (common->exit_code == -1 && !common->command->is_local && !common->ignores_client_conf)
+    if (common->exit_code == -1 && !common->command->is_local && !common->uses_peer_port)
         read_settings(common);
     return common->exit_code == -1;
 }
@@ -439,7 +439,7 @@ static int exit_code_of(int code)
 }
 
 /* What the user can do; "": the message says it. */
-static const char *advice_for(const struct fl_error_info *error)
+static const char *advice_for(const struct cli_common *common, const struct fl_error_info *error)
 {
     if (strncmp(error->reason, "REDIS_", 6) == 0 ||
         strcmp(error->reason, "FAST_TIER_FAILED") == 0 ||
@@ -456,6 +456,9 @@ static const char *advice_for(const struct fl_error_info *error)
     if (strcmp(error->reason, "WRONG_HOME") == 0) /* of a name's own home */
         return "The cluster that is responsible for this lock refuses to grant it. To see why, run "
                "fencelock status.";
+    if (error->code == FL_E_UNREACHABLE && common->uses_peer_port)
+        return "Most of the nodes in the `peer` list must be running. After a restore, the cluster "
+               "has only one node, so name it with --peer ID=HOST:PORT.";
     switch (error->code) {
     case FL_E_UNREACHABLE:
         return "Check that the cluster is running, and that --endpoints or FENCELOCK_ENDPOINTS "
@@ -530,7 +533,7 @@ static int print_error(const struct cli_common *common, const struct fl_error_in
 
 int cli_request_error(const struct cli_common *common, const struct fl_error_info *error)
 {
-    return print_error(common, error, NULL, advice_for(error));
+    return print_error(common, error, NULL, advice_for(common, error));
 }
 
 int cli_request_error_with_advice(const struct cli_common *common,
@@ -542,7 +545,7 @@ int cli_request_error_with_advice(const struct cli_common *common,
 int cli_request_error_with_fields(const struct cli_common *common,
                                   const struct fl_error_info *error, json_t *fields)
 {
-    int code = print_error(common, error, fields, advice_for(error));
+    int code = print_error(common, error, fields, advice_for(common, error));
 
     json_decref(fields);
     return code;

@@ -58,7 +58,7 @@ static bool read_arguments(struct first_admin *o, int argc, char **argv)
         if (has_value)
             argv[n_own++] = argv[++i];
     }
-    o->common->ignores_client_conf = true;
+    o->common->uses_peer_port = true;
     if (!cli_parse(o->common, n_own, argv, options))
         return false;
     if (o->name == NULL)

@@ -28,7 +28,7 @@ void cli_node_option(struct cli_common *common, const struct cli_option *option,
         if (strcmp(names[i] + 2, option->name) == 0)
             cli_peer_port_add(option->value, names[i]);
     cli_peer_port_add(option->value, text);
-    common->ignores_client_conf = true;
+    common->uses_peer_port = true;
 }
 
 /* They describe the way to the client port, which is not the way to the private gateway. */

@@ -119,7 +119,8 @@ class Restore(Secured):
         run(TOOL, "restore", "saved", "--config", settings, "--access=no-secrets", cwd=self.dir, env=environment())
         with Daemon("--config", settings).await_ready() as daemon:
             rotate = TOOL, "team", "rotate", "ops", "--config", settings
-            run(*rotate, "--timeout=1s", env=environment(), code=69)
+            refusal = run(*rotate, "--timeout=1s", env=environment(), code=69).stderr
+            self.assertRegex(refusal, "After a restore.*--peer ID=HOST:PORT")
             secret = run(*rotate, f"--peer=1={peer}", env=environment()).stdout.strip()
             run(TOOL, "team", "ls", env=environment(ENDPOINTS=daemon.grpc, CREDENTIAL=secret))
 
