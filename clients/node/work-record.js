@@ -40,6 +40,19 @@ const blocks = new AsyncLocalStorage();
  */
 const sources = new WeakMap();
 
+/** @type {FinalizationRegistry<() => void>} */
+const collected = new FinalizationRegistry((forget) => forget());
+
+/**
+ * A block can last for months, so it forgets the errors that nobody has kept.
+ * @param {Set<WeakRef<LockLost>>} set @param {LockLost} lost
+ */
+function addWeakly(set, lost) {
+  const reference = new WeakRef(lost);
+  set.add(reference);
+  collected.register(lost, () => set.delete(reference));
+}
+
 class WorkRecord {
   /**
    * The combined outcome of the fenced transactions, or undefined if there were none.
@@ -50,9 +63,9 @@ class WorkRecord {
   #openFences = 0;
   /**
    * The losses of inner blocks, which the work may keep and throw after this block.
-   * @type {WeakRef<LockLost>[]}
+   * @type {Set<WeakRef<LockLost>>}
    */
-  #innerLosses = [];
+  #innerLosses = new Set();
   /**
    * The error of a claim that was not awaited. The lock's block fails with it, even if the process ignores unhandled
    * rejections.
@@ -87,7 +100,7 @@ class WorkRecord {
       return await blocks.run([...blocks.getStore()?.filter(({ record }) => record) ?? [], own], work);
     } finally {
       own.record = undefined;
-      for (const lost of this.#innerLosses.splice(0)) this.report(lost.deref(), NO_FACTS);
+      for (const lost of this.#innerLosses) this.report(lost.deref(), NO_FACTS);
       // The blocks around this one also count the fences that were given its lock in another context.
       if (this.#commit) for (const outer of WorkRecord.enclosing()) outer.note(this.#facts.commit);
     }
@@ -135,7 +148,7 @@ class WorkRecord {
         source.settled = [this.#facts, ending].reduce(combine, source.settled);
         source.records.delete(this);
         const outer = WorkRecord.enclosing().at(-1);
-        if (outer) outer.#innerLosses = [...outer.#innerLosses.filter((each) => each.deref()), new WeakRef(lost)];
+        if (outer) addWeakly(outer.#innerLosses, lost);
       }
       Object.assign(lost, Array.from(source.records, (record) => record.#facts).reduce(combine, source.settled));
     }
