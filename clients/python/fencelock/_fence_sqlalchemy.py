@@ -1,5 +1,4 @@
 """Fenced transactions in SQLAlchemy 1.4 and 2."""
-import warnings
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
@@ -7,14 +6,15 @@ from importlib import import_module
 from typing import Any
 
 from ._errors import FenceError
-from ._fence import Fence, FenceWarning, MysqlStart, in_transaction, replacing, transaction_ended
+from ._fence import Fence, MysqlStart, in_transaction, replacing, transaction_ended
 from ._fence_connections import alchemy_execute
 from ._fence_stores import MYSQL, MYSQL_OUTSIDE, POSTGRESQL, SQLITE, Store, store_named
 from ._pool_use import expecting_use
 from ._session_claims import SessionClaims
 
 _ER_CANT_CHANGE_TX_CHARACTERISTICS = "1568"
-_OUTER_TRANSACTION = "the session's connection has a transaction of its own, which the session does not commit"
+# With these values of join_transaction_mode, the program has said that it ends the connection's transaction itself.
+_JOINING_MODES = "create_savepoint", "rollback_only"
 
 
 @contextmanager
@@ -53,15 +53,15 @@ def session_transaction(session: Any, fence: Fence) -> Iterator[Any]:
                              "session.rollback(), and make those changes inside the fenced() block. Otherwise commit "
                              "first, or flush and use fencelock.claim(session, lock), which also expires the "
                              "session's objects (with an AsyncSession: fencelock.aio.claim)")
-    if begun is not None and not _commits(begun, _connection_of(session)):
-        raise FenceError(f"{_OUTER_TRANSACTION}: end it first, or use fencelock.claim(session, lock), and commit the "
-                         "connection", reason="IN_TRANSACTION")
+    if begun is not None and not _commits(begun, _connection_of(session)) and not _joins_on_purpose(session):
+        raise _outer_transaction()
     with _committing(begun or session.begin()) as transaction:
         with claims.paused():
             connection = _connection_of(session)
         if not _commits(transaction, connection):
-            warnings.warn(f"{_OUTER_TRANSACTION}. The fenced work is lost unless you commit that connection",
-                          FenceWarning)
+            if not _joins_on_purpose(session):
+                transaction.close()  # A rollback would also undo the connection's earlier statements.
+                raise _outer_transaction()
             fence.is_joined = True
         with _around_work(connection, transaction, fence, may_have_read=begun is not None):
             claims.note_block(session, connection, fence, store_named(connection.dialect.name))
@@ -138,6 +138,18 @@ def _commits(transaction: Any, connection: Any) -> bool:
     """
     _, own, should_commit, *_ = transaction._connections[connection]
     return bool(should_commit) and own is connection.get_transaction()
+
+
+def _joins_on_purpose(session: Any) -> bool:
+    return getattr(session, "join_transaction_mode", None) in _JOINING_MODES  # SQLAlchemy 1.4 lacks the attribute.
+
+
+def _outer_transaction() -> FenceError:
+    return FenceError("the session's connection has a transaction of its own, which the session does not commit, so "
+                      "the fenced work could be lost: call connection.commit() first. If you end that transaction "
+                      "yourself, as a test that rolls back does, create the session with "
+                      'join_transaction_mode="create_savepoint", or use fencelock.claim(session, lock)',
+                      reason="IN_TRANSACTION")
 
 
 def _is_implicit(session: Any, transaction: Any) -> bool:
