@@ -3,6 +3,7 @@
 const { Fence, drive, storeNamed } = require("./fence");
 const { isMikroOrm } = require("./fence-drivers");
 const { frameworkOf, storeNameOf } = require("./fence-frameworks");
+const { reloadEntities, transactionOf } = require("./fence-mikroorm");
 const { SQLITE, FenceError } = require("./fence-stores");
 /** @import { ClaimOptions, Grant } from "./fenced" */
 /** @import { Adapter } from "./fence-frameworks" */
@@ -43,27 +44,7 @@ function claim(given, lock, ...rest) {
       { reason: "NO_TRANSACTION" });
   }
   const claiming = claimThroughAdapter(framework.adapt(transaction), fence);
-  // MikroORM answers queries from its identity map, which may have rows from before the claim.
-  return failUnlessAwaited(manager ? Promise.resolve(claiming).then(() => manager.clear()) : claiming, fence);
-}
-
-/**
- * Returns the transaction of MikroORM's EntityManager. It refuses unflushed changes, which clear() would drop.
- * @param {any} manager
- */
-function transactionOf(manager) {
-  const transaction = manager.getTransactionContext();
-  if (!transaction) {
-    throw new FenceError("a claim outside a transaction protects nothing: call claim(em, lock) inside em.transactional()",
-      { reason: "NO_TRANSACTION" });
-  }
-  const unit = manager.getUnitOfWork();
-  unit.computeChangeSets();
-  if (unit.getChangeSets().length > 0 || unit.getCollectionUpdates().length > 0) {
-    throw new FenceError("the EntityManager has unflushed changes, which the claim would drop: make them after the claim, or " +
-      "call `await em.flush()` first if they do not depend on this lock", { reason: "PENDING_CHANGES" });
-  }
-  return transaction;
+  return failUnlessAwaited(manager ? Promise.resolve(claiming).then(() => reloadEntities(manager)) : claiming, fence);
 }
 
 /** @param {Adapter} adapter @param {Fence} fence */

@@ -29,7 +29,7 @@ endforeach
 
 foreach file, classes : {
     'recipes.py': ['Pg', 'Drizzle', 'Kysely', 'Prisma7', 'Prisma8', 'Typeorm', 'Sequelize', 'Knex', 'Postgres4',
-        'MikroOrm', 'Types'],
+        'MikroOrm', 'MikroOrmEntities', 'Types'],
     'failing_over.py': ['Drivers'],
     'schedulers.py': ['NodeCron', 'Nest'],
 }

@@ -1,11 +1,14 @@
 """The payment recipes of the pages for Node.js. The name of each class is its application in shops.js."""
+import os
 import shutil
 import unittest
 
+from fence.postgres import Postgres
 from fence.stores import texts
 from frameworks import payments, transfers
 from frameworks.node import runtime
 from frameworks.replicas import replaced
+from rig import ROOT, run
 
 PAGE = "clients/node/README.md"
 POOL, FENCED, LOOP = texts.examples("Protect your writes", "js", PAGE)
@@ -123,6 +126,14 @@ class MikroOrm(Recipe, unittest.TestCase):
             answer = self.worker_with({"claim(em, lock)": f"({call})"}).pay("page")
             self.assertRegex(answer, r"claim\(em, lock\).* inside em.transactional")
         self.assertEqual(self.totals(), (0, 0))
+
+
+class MikroOrmEntities(unittest.TestCase):
+    def test_programs_that_use_entities_across_a_claim(self):
+        server = self.enterContext(Postgres("-c fsync=off -c search_path=public", tcp=True))
+        server.load(f"{ROOT}/fence/postgresql.sql")
+        url = f"postgresql://fencelock@127.0.0.1:{server.port}/postgres"
+        run("node", runtime.HERE / "mikroorm-entities.js", url, env=os.environ | runtime.variables(), timeout=300)
 
 
 class Postgres4(Recipe, unittest.TestCase):

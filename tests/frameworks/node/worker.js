@@ -31,10 +31,13 @@ const UNCLAIMED = {
 const reach = (key, step) => fetch(`${process.env.STEPS}/${key}/${step}`);
 const payWith = (names) => evaluate(`${recipe}; return pay`, { ...fencelock, ...shop.names, pool, ...names });
 
-/** With the recipe's own queries, so that a cache of the framework would have these rows. */
+/**
+ * With the recipe's own queries, so that a cache of the framework would have these rows. It returns a copy, which stays
+ * outdated for the controls even if a claim reloads the entity.
+ */
 async function loadAccount(id) {
   let loaded;
-  const load = await payWith({ ...UNCLAIMED, debit: (_transaction, _invoice, account) => { loaded = account; } });
+  const load = await payWith({ ...UNCLAIMED, debit(_transaction, _invoice, { id, balance }) { loaded = { id, balance }; } });
   await load(undefined, id);
   return loaded;
 }
