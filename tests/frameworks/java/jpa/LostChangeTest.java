@@ -58,16 +58,6 @@ public class LostChangeTest extends Request {
     }
 
     @Test
-    public void aChangeBetweenTransactionsIsLoggedAtTheEnd() {
-        Invoice old = invoice(2);
-        fenced(() -> {});
-        old.paid = true;
-        transact(() -> account(1).debit());
-        view.close();
-        assertLogged("WARNING .*Invoice 2 .*'paid'");
-    }
-
-    @Test
     public void aLazyCollectionFailsWithHibernatesOwnError() {
         Account old = account(1);
         assertThrows(LazyInitializationException.class, () -> fenced(() -> old.lines.size()));

@@ -173,11 +173,6 @@ public abstract class Request {
         assertFalse(Fence.isRetryable(error));
     }
 
-    void assertLogged(String pattern) {
-        assertTrue(log.stream().anyMatch(line -> line.matches("(?s)" + pattern + ".*")), log.toString());
-        log.clear();
-    }
-
     void assertLost(String property, Runnable program) {
         assertRefused("DETACHED_ENTITY", "'" + property + "' would be lost", program);
     }

@@ -42,8 +42,7 @@ final class PersistenceContexts {
                 continue;
             Session session = sessionOf(holder.getEntityManager());
             PendingChanges.refuse(session);
-            EntityChecks.run(() -> SessionWatch.addEntitiesOf(session));
-            session.clear();
+            EntityChecks.run(() -> SessionWatch.clearAndWatch(session));
             TransactionSynchronizationManager.registerSynchronization(new BrokenConnectionRelease(session, connection));
         }
     }

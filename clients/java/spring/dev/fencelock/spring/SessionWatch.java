@@ -15,7 +15,13 @@ import org.hibernate.Hibernate;
 import org.hibernate.Session;
 import org.hibernate.SessionEventListener;
 import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.event.spi.ClearEvent;
+import org.hibernate.event.spi.ClearEventListener;
 import org.hibernate.event.spi.EventType;
+import org.hibernate.event.spi.EvictEvent;
+import org.hibernate.event.spi.EvictEventListener;
+import org.hibernate.event.spi.FlushEvent;
+import org.hibernate.event.spi.FlushEventListener;
 import org.hibernate.event.spi.MergeContext;
 import org.hibernate.event.spi.MergeEvent;
 import org.hibernate.event.spi.MergeEventListener;
@@ -49,6 +55,30 @@ final class SessionWatch {
         }
     }
 
+    /** Passes the events that decide whether Hibernate would have saved a change to the watch of their session. */
+    private static final class ContextListener implements FlushEventListener, EvictEventListener, ClearEventListener {
+        @Override
+        public void onFlush(FlushEvent event) {
+            ifWatched(event.getSession(), SessionWatch::beforeFlush);
+        }
+
+        @Override
+        public void onEvict(EvictEvent event) {
+            ifWatched(event.getSession(), watch -> EntityChecks.run(() -> watch.abandon(event.getObject())));
+        }
+
+        @Override
+        public void onClear(ClearEvent event) {
+            ifWatched(event.getSession(), SessionWatch::afterClear);
+        }
+
+        private static void ifWatched(Object session, Consumer<SessionWatch> action) {
+            SessionWatch watch = of(session);
+            if (watch != null)
+                action.accept(watch);
+        }
+    }
+
     /**
      * The watch of each open session. The references can be weak, because each session keeps its watch alive as an
      * observer.
@@ -69,9 +99,11 @@ final class SessionWatch {
      * set the same value again, which would no longer be detected as a change.
      */
     private FenceException lostChange;
+    /** Whether the session is being cleared by a claim, and not by the program or by a rollback. */
+    private boolean isClaiming;
 
     private SessionWatch(SessionImplementor session) {
-        listenToMerges(session);
+        listenToEvents(session);
         observeTransactions(session);
         session.addEventListeners(new SessionEventListener() {
             private static final long serialVersionUID = 1;
@@ -79,15 +111,14 @@ final class SessionWatch {
             @Override
             public void end() {
                 ofSession.remove(session);
-                entities.values().forEach(DetachedEntity::afterClose);
                 entities.clear();
             }
         });
         ofSession.put(session, new WeakReference<>(this));
     }
 
-    /** Watches all entities of a session that is about to be cleared. */
-    static void addEntitiesOf(Session cleared) {
+    /** Clears the session, and watches all entities that this detaches. */
+    static void clearAndWatch(Session cleared) {
         var session = cleared.unwrap(SessionImplementor.class);
         SessionWatch watch = Objects.requireNonNullElseGet(of(session), () -> new SessionWatch(session));
         if (watch.lostChange != null)
@@ -96,6 +127,12 @@ final class SessionWatch {
                 + watch.lostChange.getMessage(), watch.lostChange);
         for (var managed : session.getPersistenceContextInternal().reentrantSafeEntityEntries())
             watch.entities.put(managed.getKey(), new DetachedEntity(session, managed.getKey(), managed.getValue()));
+        watch.isClaiming = true;
+        try {
+            session.clear();
+        } finally {
+            watch.isClaiming = false;
+        }
     }
 
     private static SessionWatch of(Object session) {
@@ -143,10 +180,36 @@ final class SessionWatch {
         });
     }
 
-    private void beforeCommit() {
+    private void afterClear() {
+        if (!isClaiming)
+            checkEach(DetachedEntity::abandon);
+    }
+
+    private void abandon(Object entity) {
+        DetachedEntity detached = Hibernate.isInitialized(entity) ? entities.get(Hibernate.unproxy(entity)) : null;
+        if (detached != null)
+            detached.abandon().forEach(this::abandon);
+    }
+
+    private void beforeFlush() {
         try {
+            // This runs outside EntityChecks, because applications catch the flush's own exceptions.
+            rememberingLoss(() -> entities.values().forEach(DetachedEntity::beforeFlush));
+        } catch (LinkageError error) {
+            throw EntityChecks.cannotWatch(error);
+        }
+    }
+
+    private void beforeCommit() {
+        rememberingLoss(() -> {
             checkEach(DetachedEntity::beforeCommit);
             children.values().forEach(child -> EntityChecks.run(child::beforeCommit));
+        });
+    }
+
+    private void rememberingLoss(Runnable check) {
+        try {
+            check.run();
         } catch (FenceException refusal) {
             if (refusal.reason().equals("DETACHED_ENTITY"))
                 lostChange = refusal;
@@ -170,16 +233,23 @@ final class SessionWatch {
             EntityChecks.run(() -> check.accept(detached));
     }
 
-    private static void listenToMerges(SessionImplementor session) {
+    private static void listenToEvents(SessionImplementor session) {
         var registry = session.getFactory().getEventEngine().getListenerRegistry();
         synchronized (registriesWithListener) {
             if (registriesWithListener.contains(registry))
                 return;
             var listener = new MergeListener();
-            // Call the listener once as a test. If it is incompatible with this version of Hibernate, it must fail
-            // here, and not in every merge of the application.
+            // Call each listener once as a test. If it is incompatible with this version of Hibernate, it must fail
+            // here, and not in every merge or flush of the application.
             listener.onMerge(new MergeEvent(listener, session.asEventSource()));
+            var context = new ContextListener();
+            context.onFlush(new FlushEvent(session.asEventSource()));
+            context.onEvict(new EvictEvent(context, session.asEventSource()));
+            context.onClear(new ClearEvent(session.asEventSource()));
             registry.prependListeners(EventType.MERGE, listener);
+            registry.prependListeners(EventType.FLUSH, context);
+            registry.prependListeners(EventType.EVICT, context);
+            registry.prependListeners(EventType.CLEAR, context);
             registriesWithListener.add(registry);
         }
     }
