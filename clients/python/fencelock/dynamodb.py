@@ -11,21 +11,29 @@ from typing import Any
 from ._errors import InvalidArgument
 from ._fence import Grant
 from ._fence_sending import Claim
+from ._missing_record import missing_record
 from ._records import (TOKEN, aws_code, completed, confirm_claim, note_write, reporting, require_highest, token_of,
                        writer_claim)
 
 __all__ = ["claim", "put", "update", "delete"]
 
+_CONDITION_FAILED = "ConditionalCheckFailedException"
 
-def claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> dict[str, Any]:
-    """Records the lock's token in the DynamoDB item with this key, and creates the item if necessary. Returns the
-    item's other attributes. Raises LockLost if the item already has a higher token."""
+
+def claim(table: Any, lock: Grant, key: Mapping[str, Any], *, create: bool = False) -> dict[str, Any]:
+    """Records the lock's token in the DynamoDB item with this key. Returns the item's other attributes. Raises
+    LockLost if the item already has a higher token.
+
+    If the item is missing or empty, as after delete(), the claim fails with FenceError (NO_RECORD). With create=True,
+    it succeeds, and the item has only its key."""
     own = _item_claim(table, lock, key)
-    response = _send(table, lock, own, key, lambda: table.update_item(
-        Key=key, UpdateExpression=f"SET {TOKEN} = :token", ExpressionAttributeValues={":token": own.token},
-        ConditionExpression=f"attribute_not_exists({TOKEN}) OR {TOKEN} <= :token", ReturnValues="ALL_NEW"))
+    with reporting(lock):
+        stored = _claim(table, own, key, create)
     confirm_claim(lock, own)
-    return {name: value for name, value in response["Attributes"].items() if name != TOKEN}
+    item = {name: value for name, value in stored.items() if name != TOKEN}
+    if not create and item.keys() <= key.keys():
+        raise missing_record(own)
+    return item
 
 
 def put(table: Any, lock: Grant, key: Mapping[str, Any], item: Mapping[str, Any], **options: Any) -> Any:
@@ -62,6 +70,31 @@ def _item_claim(table: Any, lock: Grant, key: Mapping[str, Any]) -> Claim:
     return writer_claim(lock, f"{table.name}{key}")
 
 
+def _claim(table: Any, own: Claim, key: Mapping[str, Any], create: bool) -> Mapping[str, Any]:
+    """Returns the claimed item, or no attributes if it does not exist."""
+    condition = f"attribute_not_exists({TOKEN}) OR {TOKEN} <= :token"
+    options: dict[str, Any] = {"ConditionExpression": condition} if create else {
+        "ConditionExpression": f"attribute_exists(#key) AND ({condition})",
+        "ExpressionAttributeNames": {"#key": next(iter(key))}}
+    try:
+        response = completed(table.update_item(
+            Key=key, UpdateExpression=f"SET {TOKEN} = :token", ExpressionAttributeValues={":token": own.token},
+            ReturnValues="ALL_NEW", **options))
+    except Exception as error:
+        if aws_code(error) != _CONDITION_FAILED:
+            raise
+        seen = _stored_token(table, key)
+        if not create and seen <= own.token:
+            return {}
+        require_highest(own, seen)
+        raise
+    return dict(response["Attributes"])
+
+
+def _stored_token(table: Any, key: Mapping[str, Any]) -> int:
+    return token_of(table.get_item(Key=key, ConsistentRead=True).get("Item", {}))
+
+
 def _with_check(own: Claim, options: dict[str, Any]) -> dict[str, Any]:
     """Adds the token to the caller's condition, which is text or one of boto3's objects."""
     from boto3.dynamodb.conditions import Attr
@@ -85,7 +118,7 @@ def _send(table: Any, lock: Grant, own: Claim, key: Mapping[str, Any], request: 
     try:
         return completed(request())
     except Exception as error:
-        if aws_code(error) == "ConditionalCheckFailedException":
+        if aws_code(error) == _CONDITION_FAILED:
             with reporting(lock):
-                require_highest(own, token_of(table.get_item(Key=key, ConsistentRead=True).get("Item", {})))
+                require_highest(own, _stored_token(table, key))
         raise

@@ -13,6 +13,7 @@ from typing import Any
 from ._errors import Error, FenceError, InvalidArgument
 from ._fence import Grant
 from ._fence_sending import Claim
+from ._missing_record import missing_record
 from ._records import (TOKEN, completed, confirm_claim, note_write, reporting, require_highest, token_of, unclaimed,
                        writer_claim, writer_claims)
 
@@ -24,14 +25,20 @@ _CHECKS = "fencelock_checks"
 _CHANGE = {"$inc": {_CHECKS: 1}}
 
 
-def claim(collection: Any, lock: Grant, document_id: Any) -> dict[str, Any]:
-    """Records the lock's token in the document, and creates the document if necessary. Returns the document without
-    Fencelock's own fields. Raises LockLost if the document already has a higher token."""
+def claim(collection: Any, lock: Grant, document_id: Any, *, create: bool = False) -> dict[str, Any]:
+    """Records the lock's token in the document. Returns the document without Fencelock's own fields. Raises LockLost
+    if the document already has a higher token.
+
+    If the document is missing or empty, as after delete(), the claim fails with FenceError (NO_RECORD). With
+    create=True, it succeeds, and the document has only its _id."""
     own = _document_claim(collection, lock, document_id)
     with reporting(lock):
-        document = _claim(collection, own, document_id)
+        stored = _claim(collection, own, document_id, create=create)
     confirm_claim(lock, own)
-    return {name: value for name, value in document.items() if name not in (TOKEN, _CHECKS)}
+    document = {name: value for name, value in (stored or {}).items() if name not in (TOKEN, _CHECKS)}
+    if not create and document.keys() <= {"_id"}:
+        raise missing_record(own)
+    return document
 
 
 def update(collection: Any, lock: Grant, document_id: Any, changes: Mapping[str, Mapping[str, Any]]) -> None:
@@ -65,7 +72,7 @@ def claim_resource(database: Any, lock: Grant, session: Any, *, resource: str | 
     `resource`, or by default under each of the lock's names."""
     with _fences(database, session) as fences, reporting(lock):
         for own in writer_claims(lock, resource):
-            _claim(fences, own, own.resource, session)
+            _claim(fences, own, own.resource, create=True, session=session)
     note_write(lock)  # The application commits this transaction.
 
 
@@ -107,11 +114,13 @@ def _on_majority(collection: Any) -> Any:
     return collection.with_options(write_concern=concern, read_preference=ReadPreference.PRIMARY)
 
 
-def _claim(collection: Any, own: Claim, document_id: Any, session: Any = None) -> Any:
+def _claim(collection: Any, own: Claim, document_id: Any, *, create: bool, session: Any = None) -> Any:
+    """Returns the claimed document, or None if it does not exist."""
     document = completed(_on_majority(collection).find_one_and_update(
         {"_id": {"$eq": document_id}}, {"$max": {TOKEN: own.token}, **_CHANGE},
-        upsert=True, return_document=True, session=session))
-    require_highest(own, token_of(document))
+        upsert=create, return_document=True, session=session))
+    if document is not None:
+        require_highest(own, token_of(document))
     return document
 
 

@@ -6,8 +6,8 @@
 The token is stored in the object's first line, as in "fencelock_token=417", followed by your data. It cannot be stored
 as metadata, because a conditional write compares the ETag, which depends only on the content.
 
-Use this module's delete() instead of boto3's delete_object(), which would remove the token too. The first claim
-requires the permission s3:ListBucket, because AWS otherwise reports a missing object as AccessDenied.
+Use this module's delete() instead of boto3's delete_object(), which would remove the token too. Without the
+permission s3:ListBucket, AWS reports a missing object as AccessDenied, so a claim cannot create it.
 """
 import re
 import weakref
@@ -18,6 +18,7 @@ from urllib.parse import quote, urlencode
 
 from ._errors import FenceError, InvalidArgument, Unavailable
 from ._fence import Grant
+from ._missing_record import missing_record
 from ._records import TOKEN, aws_code, completed, confirm_claim, note_write, reporting, require_highest, writer_claim
 
 __all__ = ["claim", "write", "delete", "read"]
@@ -34,9 +35,13 @@ _CONDITION = "FencelockCondition"
 _verified_clients: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
-def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = False, **options: Any) -> bytes:
-    """Records the lock's token in the object's first line, and returns the object's data, which is empty for a new
-    object. Raises LockLost if the object already has a higher token.
+def claim(client: Any, lock: Grant, bucket: str, key: str, *, create: bool = False, adopt: bool = False,
+          **options: Any) -> bytes:
+    """Records the lock's token in the object's first line, and returns the object's data. Raises LockLost if the
+    object already has a higher token.
+
+    If the object is missing or empty, as after delete(), the claim fails with FenceError (NO_RECORD). With
+    create=True, it succeeds, and the data is empty.
 
     If an existing object has no token line yet, pass adopt=True to add one. Every program that reads the object must
     then expect that line. `options` are passed to boto3's put_object(), for example ServerSideEncryption."""
@@ -47,6 +52,10 @@ def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = Fals
         if version.token > own.token:
             with reporting(lock):
                 raise own.lost(version.token)
+        is_missing = not version.data and not create
+        if is_missing and not version.token:
+            confirm_claim(lock, own)
+            raise missing_record(own)
         if version.data and not version.token and not adopt:
             raise FenceError(f"{target} has no token yet. A claim would insert the token as the object's first line: "
                              "pass adopt=True if every program that reads the object expects that "
@@ -55,6 +64,8 @@ def claim(client: Any, lock: Grant, bucket: str, key: str, *, adopt: bool = Fals
         if target.put(own.token, version.data, version.condition(), properties):
             _verify_conditions(target, own.token, version.data, properties)
             confirm_claim(lock, own)
+            if is_missing:  # Our token now keeps a former holder from filling the object.
+                raise missing_record(own)
             return version.data
     raise target.contended()
 

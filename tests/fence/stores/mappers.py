@@ -3,6 +3,7 @@ import re
 import unittest
 from unittest import mock
 
+import bson
 import mongoengine
 import pynamodb.attributes
 import pynamodb.exceptions
@@ -56,6 +57,14 @@ class MongoEngine(unittest.TestCase):
             self.assertRaises(fencelock.LockLost, pay, invoice.id, lock(OLD))
         self.assertEqual(invoice.reload().state, "open")
 
+    def test_an_unknown_or_deleted_invoice_is_not_paid(self):
+        model, pay, invoice = self.load(declares_fields=True)
+        pay(invoice.id, lock(OLD))
+        fencelock.mongodb.delete(model._get_collection(), lock(OLD), invoice.id)
+        for key in invoice.id, bson.ObjectId():
+            self.assertRaisesRegex(fencelock.FenceError, "does not exist", pay, key, lock(NEW))
+        self.assertEqual([invoice.state for invoice in model.objects], [None])
+
     def test_control_a_claim_breaks_a_model_without_the_fields(self):
         _, pay, invoice = self.load(declares_fields=False)
         self.assertRaises(mongoengine.FieldDoesNotExist, pay, invoice.id, lock(NEW))
@@ -69,7 +78,8 @@ class PynamoDB(unittest.TestCase):
         model, pay = recipe("PynamoDB", names, declares_fields)
         model.Meta.host, model.Meta.region = self.client.meta.endpoint_url, self.client.meta.region_name
         model.Meta.aws_access_key_id, model.Meta.aws_secret_access_key = KEY_ID, SECRET
-        return model, pay, next(invoices)
+        model(key := next(invoices)).save()
+        return model, pay, key
 
     def test_it_pays_and_keeps_the_token_exactly(self):
         model, pay, key = self.load(declares_fields=True)
@@ -82,6 +92,15 @@ class PynamoDB(unittest.TestCase):
         with overtaken(fencelock.dynamodb):
             self.assertRaises(pynamodb.exceptions.PutError, pay, key, lock(OLD))
         self.assertFalse(model.get(key).paid)
+
+    def test_an_unknown_or_deleted_invoice_is_not_paid(self):
+        model, pay, deleted = self.load(declares_fields=True)
+        pay(deleted, lock(OLD))
+        fencelock.dynamodb.delete(self.table, lock(OLD), {"id": deleted})
+        for key in deleted, (unknown := next(invoices)):
+            self.assertRaisesRegex(fencelock.FenceError, "does not exist", pay, key, lock(NEW))
+        self.assertFalse(model.get(deleted).paid)
+        self.assertRaises(model.DoesNotExist, model.get, unknown)
 
     def test_control_a_model_without_the_attribute_lets_a_stale_holder_claim(self):
         model, _, key = self.load(declares_fields=False)

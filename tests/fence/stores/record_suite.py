@@ -33,7 +33,36 @@ class RecordSuite(Suite):
 
 
 class HelperTests:
-    """What all three helpers promise. A store adds delete(), `heading`, and `example_names` with its driver."""
+    """What all three helpers promise. A store adds delete(), exists(), create_open(), `heading`, and `example_names`
+    with its driver. Its claim() passes create=True, unless it gets another value."""
+
+    def assert_no_record(self, invoice, token):
+        with self.assertRaisesRegex(fencelock.FenceError, "does not exist.*create=True") as caught:
+            self.claim(invoice, token, create=False)
+        self.assertEqual(caught.exception.reason, "NO_RECORD")
+        self.assertFalse(fencelock.is_retryable(caught.exception))
+
+    def test_a_claim_creates_a_record_only_on_request(self):
+        invoice = next(invoices)
+        self.assert_no_record(invoice, NEW)
+        self.assertFalse(self.exists(invoice))
+        self.claim(invoice, OLD)
+        self.write(invoice, OLD)
+        self.assertTrue(self.claim(invoice, NEW, create=False))
+        self.assertRaises(fencelock.LockLost, self.claim, invoice, OLD, create=False)
+
+    def test_a_deleted_record_is_missing_and_still_refuses_older_tokens(self):
+        invoice = next(invoices)
+        self.assertEqual(self.outcome(invoice, NEW), "paid")
+        self.delete(invoice, NEW)
+        self.assert_no_record(invoice, NEW)
+        self.assertRaises(fencelock.LockLost, self.claim, invoice, OLD, create=False)
+
+    def test_a_paused_creator_cannot_fill_a_record_that_a_later_holder_has_found_missing(self):
+        invoice = next(invoices)
+        self.claim(invoice, OLD)
+        self.assert_no_record(invoice, NEW)
+        self.assertRaises(fencelock.LockLost, self.write, invoice, OLD)
 
     def test_a_write_needs_its_claim_and_may_be_repeated(self):
         invoice = next(invoices)
@@ -65,8 +94,9 @@ class HelperTests:
         self.assertEqual(self.payments(invoice), 1)
 
     def test_a_claim_of_a_missing_record_fails_if_the_lock_is_lost_meanwhile(self):
-        check = mock.Mock(side_effect=[None, fencelock.LockLost("expired")])
-        self.assertRaises(fencelock.LockLost, self.claim, next(invoices), OLD, check=check)
+        for create in True, False:
+            check = mock.Mock(side_effect=[None, fencelock.LockLost("expired")])
+            self.assertRaises(fencelock.LockLost, self.claim, next(invoices), OLD, create=create, check=check)
 
     def test_fast_and_shared_locks_are_refused(self):
         self.assertRaisesRegex(ValueError, "not a valid fencing token", self.claim, next(invoices), 0)
@@ -104,6 +134,9 @@ class HelperTests:
     def test_the_example(self):
         (example,) = texts.examples(self.heading, "python")
         names = {"fencelock": fencelock, **self.example_names}
+        with self.assertRaisesRegex(fencelock.FenceError, "does not exist"):
+            exec(example, {**names, "lock": lock(417)})
+        self.create_open("INV-55102")
         exec(example, {**names, "lock": lock(417)})
         self.assertEqual(self.payments("INV-55102"), 1)
         self.assertRaises(fencelock.LockLost, exec, example, {**names, "lock": lock(416)})

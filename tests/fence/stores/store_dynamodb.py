@@ -32,6 +32,10 @@ class DynamoSuite(RecordSuite):
     def payments(self, name):
         return int(self.item(name).get("paid", 0))
 
+    def create_open(self, name):
+        if not self.item(name):
+            self.table.put_item(Item={"id": name, "paid": False})
+
     def write_unfenced(self, name):
         self.table.put_item(Item={"id": name, "paid": True})
 
@@ -49,6 +53,7 @@ class Recipe(DynamoSuite, unittest.TestCase):
         self.client.update_item(TableName="invoices", Key={"id": {"S": name}}, **requests[index])
 
     def claim(self, name, token):
+        self.create_open(name)
         self.send(0, name, token)
 
     def write(self, name, token):
@@ -58,8 +63,11 @@ class Recipe(DynamoSuite, unittest.TestCase):
 class Helper(DynamoSuite, HelperTests, unittest.TestCase):
     heading = "DynamoDB"
 
-    def claim(self, name, token, **more):
-        return fencelock.dynamodb.claim(self.table, lock(token, **more), {"id": name})
+    def claim(self, name, token, create=True, **more):
+        return fencelock.dynamodb.claim(self.table, lock(token, **more), {"id": name}, create=create)
+
+    def exists(self, name):
+        return bool(self.item(name))
 
     def write(self, name, token, **options):
         fencelock.dynamodb.update(self.table, lock(token), {"id": name}, UpdateExpression="ADD paid :one",
@@ -85,6 +93,18 @@ class Helper(DynamoSuite, HelperTests, unittest.TestCase):
         for false in ("paid < :one", Attr("id").eq("b")):
             self.assertRaisesRegex(Exception, "ConditionalCheckFailed", self.write, "a", NEW, ConditionExpression=false)
         self.assertEqual(self.payments("a"), 3)
+
+    def test_both_parts_of_a_key_count_as_no_content(self):
+        key = {"name": "a", "line.number": "1"}  # a reserved word, and a name that looks like a path
+        table = aws("resource", "dynamodb", self.client.meta.endpoint_url.rpartition(":")[2]).create_table(
+            TableName="lines", BillingMode="PAY_PER_REQUEST",
+            KeySchema=[{"AttributeName": name, "KeyType": kind} for name, kind in zip(key, ("HASH", "RANGE"))],
+            AttributeDefinitions=[{"AttributeName": name, "AttributeType": "S"} for name in key])
+        table.wait_until_exists(WaiterConfig={"Delay": 1, "MaxAttempts": 120})
+        self.assertEqual(fencelock.dynamodb.claim(table, lock(1), key, create=True), key)
+        self.assertRaisesRegex(fencelock.FenceError, "does not exist", fencelock.dynamodb.claim, table, lock(2), key)
+        fencelock.dynamodb.put(table, lock(2), key, {"cents": 5})
+        self.assertEqual(fencelock.dynamodb.claim(table, lock(3), dict(reversed(key.items()))), key | {"cents": 5})
 
     def test_mistakes_are_named(self):
         target = self.table, lock(1), {"id": "b"}

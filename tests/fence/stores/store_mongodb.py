@@ -37,6 +37,9 @@ class MongoSuite(RecordSuite):
     def payments(self, name):
         return self.db.invoices.count_documents({"_id": name, "state": "paid"})
 
+    def create_open(self, name):
+        self.db.invoices.update_one({"_id": name}, {"$setOnInsert": {"state": "open"}}, upsert=True)
+
     def write_unfenced(self, name):
         self.db.invoices.update_one({"_id": name}, PAY, upsert=True)
 
@@ -63,6 +66,7 @@ class Recipe(MongoSuite, unittest.TestCase):
             raise Refused
 
     def claim(self, name, token):
+        self.create_open(name)
         self.send(0, name, token)
 
     def write(self, name, token):
@@ -72,8 +76,11 @@ class Recipe(MongoSuite, unittest.TestCase):
 class Helper(MongoSuite, HelperTests, unittest.TestCase):
     heading = "MongoDB"
 
-    def claim(self, name, token, **more):
-        return fencelock.mongodb.claim(self.db.invoices, lock(token, **more), name)
+    def claim(self, name, token, create=True, **more):
+        return fencelock.mongodb.claim(self.db.invoices, lock(token, **more), name, create=create)
+
+    def exists(self, name):
+        return self.db.invoices.find_one(name) is not None
 
     def write(self, name, token, changes=PAY):
         fencelock.mongodb.update(self.db.invoices, lock(token), name, changes)
@@ -129,6 +136,7 @@ class Transactions(MongoSuite, unittest.TestCase):
             claim_resource(*arguments)
 
         self.claim(name, 1)
+        self.create_open("INV-55102")
         self.addCleanup(self.db.payments.delete_many, {"invoice": "INV-55102"})
         with self.db.client.start_session() as paused:
             paused.start_transaction()

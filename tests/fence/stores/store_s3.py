@@ -31,7 +31,7 @@ class S3Suite(RecordSuite):
         cls.s3.create_bucket(Bucket=cls.bucket)
         cls.s3.meta.events.register("before-call.s3", lambda model, **_: pause(model.name))
         cls.example_names = {"s3": cls.s3}
-        fencelock.s3.claim(cls.s3, lock(1), cls.bucket, "first")  # a client's first claim has more steps
+        fencelock.s3.claim(cls.s3, lock(1), cls.bucket, "first", create=True)  # a client's first claim has more steps
 
     @classmethod
     def http(cls, *request):
@@ -85,8 +85,16 @@ class Recipe(S3Suite, unittest.TestCase):
 class Helper(S3Suite, HelperTests, unittest.TestCase):
     heading = "S3"
 
-    def claim(self, name, token, **more):
-        return fencelock.s3.claim(self.s3, lock(token, **more), self.bucket, name)
+    def claim(self, name, token, create=True, **more):
+        return fencelock.s3.claim(self.s3, lock(token, **more), self.bucket, name, create=create)
+
+    def exists(self, name):
+        return any(found["Key"] == name
+                   for found in self.s3.list_objects_v2(Bucket=self.bucket, Prefix=name).get("Contents", []))
+
+    def create_open(self, name):
+        self.claim(name, 1)
+        fencelock.s3.write(self.s3, lock(1), self.bucket, name, "open")
 
     def write(self, name, token):
         fencelock.s3.write(self.s3, lock(token), self.bucket, name, "paid")
@@ -119,11 +127,16 @@ class Helper(S3Suite, HelperTests, unittest.TestCase):
                          ["a/b", "no-cache", "me"])
         self.assertEqual(self.s3.get_object_tagging(**address)["TagSet"], [{"Key": "team", "Value": "a b"}])
 
+    def test_an_empty_object_without_a_token_is_missing_and_stays_as_it_is(self):
+        self.s3.put_object(Bucket=self.bucket, Key="marker", Body=b"")
+        self.assert_no_record("marker", 1)
+        self.assertEqual(self.s3.get_object(Bucket=self.bucket, Key="marker")["Body"].read(), b"")
+
     def test_every_put_of_a_claim_has_the_callers_options(self):
         sent, s3 = [], aws("client", "s3", self.port)  # a client's first claim sends three PUTs
         s3.meta.events.register("before-sign.s3.PutObject",
                                 lambda request, **_: sent.append(request.headers["Content-Type"]))
-        fencelock.s3.claim(s3, lock(1), self.bucket, "typed", ContentType="a/b")
+        fencelock.s3.claim(s3, lock(1), self.bucket, "typed", create=True, ContentType="a/b")
         fencelock.s3.delete(s3, lock(1), self.bucket, "typed", ContentType="c/d")
         self.assertEqual(sent, ["a/b"] * 3 + ["c/d"])
 
@@ -131,7 +144,7 @@ class Helper(S3Suite, HelperTests, unittest.TestCase):
         sent, s3 = set(), aws("client", "s3", self.port)
         s3.meta.events.register("before-sign.s3", lambda request, **_: sent.add(
             (request.method, request.headers["x-amz-expected-bucket-owner"])))
-        fencelock.s3.claim(s3, lock(1), self.bucket, "owned", ExpectedBucketOwner="7")
+        fencelock.s3.claim(s3, lock(1), self.bucket, "owned", create=True, ExpectedBucketOwner="7")
         fencelock.s3.read(s3, self.bucket, "owned", ExpectedBucketOwner="7")
         self.assertEqual(sent, {("GET", "7"), ("PUT", "7")})
 

@@ -90,6 +90,13 @@ class Cases:
     def test_an_overtaken_holder_pays_nothing(self):
         self.assertEqual((self.pay(OLD, self.overtake), self.stored()), (False, (False, NEW)))
 
+    def test_an_unknown_or_deleted_invoice_is_neither_created_nor_paid(self):
+        self.id_ = next(invoices)
+        self.assertEqual((self.pay(NEW), self.record()), (False, None))
+        self.create_empty()
+        empty = self.record()
+        self.assertEqual((self.pay(NEW), self.record()), (False, empty))
+
     def test_control_a_model_without_the_fields_keeps_no_token(self):
         self.pay(NEW, declares_fields=False)
         self.assertIsNone(self.stored()[1])
@@ -105,11 +112,17 @@ class MongoDB(Cases):
     def create(self):
         self.db.invoices.insert_one({"_id": self.id_, "state": "open"})
 
+    def create_empty(self):
+        self.db.invoices.insert_one({"_id": self.id_, "fencelock_token": OLD})
+
     def overtake(self):
         self.db.invoices.update_one({"_id": self.id_}, {"$set": {"fencelock_token": NEW}})
 
+    def record(self):
+        return self.db.invoices.find_one(self.id_)
+
     def stored(self):
-        document = self.db.invoices.find_one(self.id_)
+        document = self.record()
         return document["state"] == "paid", document.get("fencelock_token")
 
 
@@ -123,11 +136,17 @@ class DynamoDB(Cases):
     def create(self):
         self.table.put_item(Item={"id": self.id_, "paid": False})
 
+    def create_empty(self):
+        self.table.put_item(Item={"id": self.id_, "fencelock_token": OLD})
+
     def overtake(self):
         self.table.put_item(Item={"id": self.id_, "paid": False, "fencelock_token": NEW})
 
+    def record(self):
+        return self.table.get_item(Key={"id": self.id_}, ConsistentRead=True).get("Item")
+
     def stored(self):
-        item = self.table.get_item(Key={"id": self.id_}, ConsistentRead=True)["Item"]
+        item = self.record()
         return item["paid"], item.get("fencelock_token")
 
 
