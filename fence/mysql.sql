@@ -1,4 +1,4 @@
--- Fencelock's fence for MariaDB (10.5 and later) and MySQL (8 and later), on InnoDB. The database
+-- Fencelock's fence for MariaDB (10.6 and later) and MySQL (8 and later), on InnoDB. The database
 -- stores the highest token that it has seen for each resource, and rejects lower ones. Load this
 -- file into each database, with the server's own client. Loading it again keeps tokens and rights:
 --
@@ -88,7 +88,8 @@ BEGIN
                 AND Routine_name IN (SELECT kit.routine_name FROM information_schema.routines kit
                     WHERE kit.routine_schema = DATABASE() AND kit.routine_name IN (
                         'fencelock_claim', 'fencelock_claim_slot', 'fencelock_check', 'fencelock_check_shared',
-                        'fencelock_claim_all', 'fencelock_join', 'fencelock_require_transaction'));
+                        'fencelock_claim_all', 'fencelock_claim_locks', 'fencelock_join',
+                        'fencelock_require_transaction'));
         CALL fencelock_restore_grants(); -- if it must fail, then before anything is dropped
     END IF;
 END //
@@ -109,6 +110,16 @@ BEGIN
             ON DUPLICATE KEY UPDATE token = GREATEST(fencelock_fence.token, earlier.token);
         ALTER TABLE fencelock_fence ADD COLUMN checks BIGINT UNSIGNED NOT NULL DEFAULT 0;
     END IF;
+    -- An earlier kit may also have been loaded over this one. Its procedures lack the comment.
+    SET @fencelock_has_marks = (SELECT COUNT(*) = 2 FROM information_schema.routines WHERE routine_schema = DATABASE()
+        AND routine_name IN ('fencelock_claim', 'fencelock_claim_all') AND routine_comment = 'with has_permits');
+    IF NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_schema = DATABASE()
+                   AND table_name = 'fencelock_fence' AND column_name = 'has_permits') THEN
+        SET @fencelock_has_marks = FALSE;
+        ALTER TABLE fencelock_fence ADD COLUMN has_permits BOOLEAN NOT NULL DEFAULT FALSE;
+    END IF;
+    SET @fencelock_had_claim_locks = EXISTS (SELECT 1 FROM information_schema.routines
+        WHERE routine_schema = DATABASE() AND routine_name = 'fencelock_claim_locks');
 END //
 CALL fencelock_upgrade() //
 DROP PROCEDURE fencelock_upgrade //
@@ -276,6 +287,31 @@ BEGIN
     END IF;
 END //
 
+-- If the key is that of a slot, sets has_permits in the row of its name, so that fencelock_take_rows()
+-- need not search for the permits of other names. Other holders of the name wait for the one transaction
+-- that sets this mark. Fails if the name has a higher token.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_mark_name */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_mark_name(
+    the_key VARBINARY(512), own_token BIGINT) SQL SECURITY DEFINER
+BEGIN
+    DECLARE the_slot VARBINARY(512) DEFAULT SUBSTRING_INDEX(the_key, X'1F', -1);
+    DECLARE the_name VARBINARY(512) DEFAULT LEFT(the_key, LENGTH(the_key) - LENGTH(the_slot) - 1);
+    DECLARE seen BIGINT;
+    DECLARE is_marked BOOLEAN;
+
+    IF the_slot <> the_key AND HEX(the_slot) REGEXP '^(3[0-9])+$' THEN
+        -- If the row exists, this takes only a shared lock. A read would lock the gap if it does not.
+        INSERT IGNORE INTO fencelock_fence (resource, token, has_permits) VALUES (the_name, 1, TRUE);
+        SELECT token, has_permits INTO seen, is_marked FROM fencelock_fence WHERE resource = the_name LOCK IN SHARE MODE;
+        IF seen > own_token THEN
+            CALL fencelock_refuse(own_token, seen);
+        END IF;
+        IF NOT is_marked THEN
+            UPDATE fencelock_fence SET has_permits = TRUE WHERE resource = the_name;
+        END IF;
+    END IF;
+END //
+
 -- Stores the token in one row. Fails if that row, or the row of one of its slots, has a higher token.
 --
 -- A locking scan of the slots also locks the gap up to the next row, where other resources insert theirs.
@@ -292,6 +328,9 @@ BEGIN
         CALL fencelock_refuse_snapshot();
     END;
 
+    IF LOCATE(X'1F', the_key) THEN
+        CALL fencelock_mark_name(the_key, new_token);
+    END IF;
     -- One statement inserts each row or locks it. It waits for a concurrent insert of the same row.
     INSERT INTO fencelock_fence (resource, token, checks) VALUES (the_key, new_token, 1), (last_key, 1, 0)
         ON DUPLICATE KEY UPDATE
@@ -429,7 +468,7 @@ BEGIN
             DECLARE CONTINUE HANDLER FOR 1305 SET visible = latest;
             ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
         END;
-        IF NOT latest <=> visible THEN
+        IF latest <> IFNULL(visible, 0) THEN -- a row that only marks its name has no checks
             CALL fencelock_refuse_snapshot();
         END IF;
     END IF;
@@ -481,7 +520,7 @@ END //
 -- snapshot is outdated.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_claim */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
-    the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER
+    the_resource VARBINARY(512), new_token BIGINT) SQL SECURITY DEFINER COMMENT 'with has_permits'
 BEGIN
     DECLARE snapshot_test VARBINARY(8);
 
@@ -590,6 +629,35 @@ BEGIN
     RELEASE SAVEPOINT fencelock_probe;
 END //
 
+-- ---- The permits of an earlier kit ----
+
+-- The procedures above mark the name of each new permit, and only those below rely on the marks. So this
+-- is the moment to mark the names of earlier permits.
+DROP PROCEDURE IF EXISTS fencelock_mark_earlier_permits //
+CREATE PROCEDURE fencelock_mark_earlier_permits() SQL SECURITY INVOKER
+BEGIN
+    DECLARE the_name VARBINARY(512);
+    DECLARE marked_names CURSOR FOR -- A cursor locks nothing.
+        SELECT DISTINCT LEFT(resource, LENGTH(resource) - LENGTH(SUBSTRING_INDEX(resource, X'1F', -1)) - 1)
+        FROM fencelock_fence
+        WHERE LOCATE(X'1F', resource) AND HEX(SUBSTRING_INDEX(resource, X'1F', -1)) REGEXP '^(3[0-9])+$';
+    DECLARE EXIT HANDLER FOR NOT FOUND COMMIT;
+
+    IF NOT @fencelock_has_marks THEN
+        -- This changes nothing, but waits for the open transactions, whose permits the cursor would miss.
+        ALTER TABLE fencelock_fence ALTER COLUMN has_permits SET DEFAULT FALSE;
+        OPEN marked_names;
+        LOOP
+            FETCH marked_names INTO the_name;
+            INSERT INTO fencelock_fence (resource, token, has_permits) VALUES (the_name, 1, TRUE)
+                ON DUPLICATE KEY UPDATE has_permits = TRUE;
+            COMMIT;
+        END LOOP;
+    END IF;
+END //
+CALL fencelock_mark_earlier_permits() //
+DROP PROCEDURE fencelock_mark_earlier_permits //
+
 -- ---- All claims of a transaction in one call ----
 
 -- Parses one entry of the list that fencelock_claim_all() takes.
@@ -607,13 +675,21 @@ BEGIN
     END IF;
 END //
 
--- Makes each claim of the list. An error ends with the number of its claim.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_walk_claims */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_walk_claims(
-    claims LONGBLOB, may_have_read BOOLEAN) SQL SECURITY DEFINER
+-- Does one thing for each claim of the list. An error ends with the number of its claim.
+--
+--   claim    makes the claim, without a test of the snapshot
+--   compare  calls fencelock_compare_snapshot()
+--   lock     locks the row, but does not change it
+--   mark     calls fencelock_mark_name()
+--   stale    fails if the token is stale
+--   blocked  fails if another transaction has locked the row
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_visit_claims */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_visit_claims(
+    claims LONGBLOB, task VARBINARY(8)) SQL SECURITY DEFINER
 BEGIN
     DECLARE entry, kind, the_resource BLOB;
     DECLARE own_token BIGINT;
+    DECLARE ignored BIGINT UNSIGNED;
     DECLARE entry_at INT DEFAULT 1;
     DECLARE entry_number, condition_number, error_code INT DEFAULT 0;
     DECLARE message VARCHAR(128);
@@ -632,13 +708,133 @@ BEGIN
         SET entry = SUBSTRING(claims, entry_at, LOCATE(',', claims, entry_at) - entry_at),
             entry_at = entry_at + LENGTH(entry) + 1, entry_number = entry_number + 1;
         CALL fencelock_read_claim(entry, kind, own_token, the_resource);
-        IF kind = 'c' THEN
-            CALL fencelock_check(the_resource, own_token);
-        ELSE
-            CALL fencelock_enter(the_resource, own_token, kind = 's', IF(may_have_read, 'compare', 'none'));
+        IF kind = 's' AND task IN ('compare', 'lock', 'mark') THEN
+            CALL fencelock_require_one_server();
         END IF;
+        CASE
+            WHEN task = 'claim' AND kind = 'c' THEN CALL fencelock_check(the_resource, own_token);
+            WHEN task = 'claim' THEN CALL fencelock_enter(the_resource, own_token, kind = 's', 'none');
+            WHEN task = 'compare' AND kind = 'c' THEN BEGIN END; -- a check has its own test
+            WHEN task = 'compare' THEN CALL fencelock_compare_snapshot(the_resource, own_token, kind = 's', ignored);
+            WHEN task = 'lock' AND kind = 's' THEN CALL fencelock_lock_row_shared(the_resource, own_token, ignored);
+            WHEN task = 'lock' THEN CALL fencelock_lock_row(the_resource, own_token, ignored);
+            WHEN task = 'mark' THEN CALL fencelock_mark_name(the_resource, own_token);
+            WHEN task = 'stale' THEN CALL fencelock_refuse_if_stale(the_resource, own_token);
+            WHEN task = 'blocked' THEN BEGIN
+                DECLARE EXIT HANDLER FOR 3572 -- MySQL's error for NOWAIT
+                    SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205,
+                        MESSAGE_TEXT = 'Lock wait timeout exceeded; try restarting transaction';
+
+                /*M! SET STATEMENT innodb_lock_wait_timeout = 0 FOR */
+                SELECT COUNT(*) INTO ignored FROM fencelock_fence WHERE resource = the_resource
+                    FOR UPDATE /*!80000 NOWAIT */;
+            END;
+        END CASE;
     END WHILE;
 END //
+
+-- Makes the claims, or with `changes` = 0 only locks their rows. Exclusive names take one statement, unless
+-- they are slots or may need an alias. At a stale token or a name with permits, that statement overflows on
+-- purpose, which no sql_mode forgives. The server undoes it, and each claim is then made on its own.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_take_rows */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_take_rows(claims LONGBLOB, changes INT) SQL SECURITY DEFINER
+taking: BEGIN
+    DECLARE first_token BIGINT DEFAULT CAST(SUBSTRING(SUBSTRING_INDEX(claims, ' ', 2), 3) AS SIGNED);
+    -- All names, with a zero byte before each and after the last. NULL unless all entries are exclusive claims.
+    DECLARE bytes LONGBLOB DEFAULT
+        UNHEX(REPLACE(CONCAT(',', claims, 'x ', first_token, ' '), CONCAT(',x ', first_token, ' '), '00'));
+
+    IF bytes IS NULL THEN -- The tokens may differ.
+        SET bytes = UNHEX(REGEXP_REPLACE(CONVERT(CONCAT(',', claims, 'x 1 ') USING latin1) COLLATE latin1_bin,
+                                         ',x [1-9][0-9]{0,17} ', '00'));
+    END IF;
+    IF first_token > 0 AND CAST(CONVERT(bytes USING utf8mb4) AS BINARY) = bytes AND NOT LOCATE(X'1F', bytes)
+            AND LEFT(IFNULL(@@character_set_results, ''), 6) IN ('utf8mb', 'utf8', 'latin1', 'binary', '') THEN
+        BEGIN
+            DECLARE EXIT HANDLER FOR 1690 BEGIN END;
+            DECLARE EXIT HANDLER FOR 1020 BEGIN
+                CALL fencelock_visit_claims(claims, 'stale');
+                CALL fencelock_refuse_snapshot();
+            END;
+            DECLARE EXIT HANDLER FOR 1205 BEGIN
+                CALL fencelock_visit_claims(claims, 'blocked');
+                RESIGNAL;
+            END;
+
+            IF LOCATE(',', claims) = LENGTH(claims) AND LENGTH(bytes) BETWEEN 3 AND 514 THEN -- cheaper for one name
+                INSERT INTO fencelock_fence (resource, token, checks)
+                    VALUES (SUBSTRING(bytes, 2, LENGTH(bytes) - 2), first_token, changes)
+                    ON DUPLICATE KEY UPDATE checks = IF(token > first_token OR has_permits, ~0 + token, checks + changes),
+                        claimed_at = IF(changes AND token < first_token, CURRENT_TIMESTAMP, claimed_at),
+                        token = GREATEST(token, changes * first_token);
+            ELSE
+                INSERT INTO fencelock_fence (resource, token, checks)
+                    SELECT UNHEX(hex), IF(LENGTH(hex) BETWEEN 2 AND 1024, own_token, ~0 + own_token), changes
+                    FROM JSON_TABLE(CONVERT(CONCAT('[[', REPLACE(REPLACE(
+                            SUBSTRING(claims, 3, LENGTH(claims) - 3), ',x ', '"],['), ' ', ',"'), '"]]') USING utf8mb4),
+                        '$[*]' COLUMNS (own_token BIGINT PATH '$[0]', hex VARCHAR(1026) CHARACTER SET ascii PATH '$[1]')) own
+                    ON DUPLICATE KEY UPDATE checks = IF(token > own_token OR has_permits, ~0 + token, checks + changes),
+                        claimed_at = IF(changes AND token < own_token, CURRENT_TIMESTAMP, claimed_at),
+                        token = GREATEST(token, changes * own_token);
+            END IF;
+            LEAVE taking;
+        END;
+    END IF;
+    CALL fencelock_visit_claims(claims, IF(changes, 'claim', 'lock'));
+END //
+
+-- fencelock_compare_snapshot() for a list, with one rollback for all its names. It compares the sum of their
+-- `checks`, which can only rise.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_compare_all */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_compare_all(claims LONGBLOB) SQL SECURITY DEFINER
+BEGIN
+    DECLARE entries LONGTEXT CHARACTER SET utf8mb4 DEFAULT CONCAT('[["',
+        REPLACE(REPLACE(CONVERT(LEFT(claims, LENGTH(claims) - 1) USING utf8mb4), ',', '"],["'), ' ', '","'), '"]]');
+    DECLARE latest, visible DECIMAL(30) DEFAULT 0;
+    DECLARE has_new_row BOOLEAN;
+
+    comparing: REPEAT
+        SAVEPOINT fencelock_before_snapshot;
+        CALL fencelock_take_rows(claims, 0);
+        SELECT SUM(checks), MIN(checks) = 0 INTO latest, has_new_row
+            FROM JSON_TABLE(entries, '$[*]' COLUMNS (hex VARCHAR(1026) CHARACTER SET ascii PATH '$[2]')) own
+            STRAIGHT_JOIN fencelock_fence FORCE INDEX (PRIMARY) ON resource = UNHEX(hex)
+            /*M! LOCK IN SHARE MODE */ /*!80000 FOR SHARE OF fencelock_fence */;
+        IF latest = visible THEN -- No holder came before, or none since the last round.
+            LEAVE comparing;
+        ELSEIF latest IS NOT NULL THEN -- Without any row, the rollback only frees the gaps.
+            SELECT IFNULL(SUM(checks), 0) INTO visible
+                FROM JSON_TABLE(entries, '$[*]' COLUMNS (hex VARCHAR(1026) CHARACTER SET ascii PATH '$[2]')) own
+                STRAIGHT_JOIN fencelock_fence FORCE INDEX (PRIMARY) ON resource = UNHEX(hex);
+        END IF;
+        ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
+        IF latest <> visible THEN
+            CALL fencelock_refuse_snapshot();
+        END IF;
+    -- Even if the snapshot stays, the rollback frees a new row, so another holder can come between.
+    UNTIL has_new_row IS NOT TRUE END REPEAT;
+END //
+
+-- Makes the claims in a transaction that may have a snapshot, and keeps its earlier writes at a refusal.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_compare_and_take */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_compare_and_take(claims LONGBLOB) SQL SECURITY DEFINER
+BEGIN
+    IF LOCATE(',', claims) = LENGTH(claims) OR LOCATE('c ', claims) THEN
+        CALL fencelock_visit_claims(claims, 'compare');
+    ELSE
+        CALL fencelock_compare_all(claims);
+    END IF;
+    CALL fencelock_take_rows(claims, 1);
+END //
+
+-- The same without a plain read, where the server can find an outdated snapshot. It then rolls back the
+-- whole transaction.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_test_and_take */ /*M! DO 0 */ //
+/*!80000 CREATE PROCEDURE fencelock_test_and_take(claims LONGBLOB) SQL SECURITY DEFINER
+    CALL fencelock_compare_and_take(claims) */
+/*M! EXECUTE IMMEDIATE CONCAT('CREATE OR REPLACE PROCEDURE fencelock_test_and_take(claims LONGBLOB) SQL SECURITY DEFINER ',
+    IF(@fencelock_test = 'server', 'SET STATEMENT innodb_snapshot_isolation = ON FOR CALL fencelock_take_rows(claims, 1)',
+       'CALL fencelock_compare_and_take(claims)')) */ //
 
 -- Whether a transaction has begun explicitly, or has used a table.
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_has_begun */ /*M! DO 0 */ //
@@ -651,7 +847,7 @@ BEGIN
     /*!80000 SET has_begun = FALSE; SET SESSION session_track_gtids = @@session.session_track_gtids */;
 END //
 
--- What the packages call, so that any number of claims takes one round trip. Fails outside a transaction.
+-- Makes any number of claims in one round trip. Fails outside a transaction.
 --
 -- claims   For each one: x (claim), s (shared check) or c (check), the token, the resource in hex, and a
 --          comma, as in 'x 417 696e76,s 418 6162,'. Sort them by resource, or transactions can deadlock.
@@ -663,9 +859,10 @@ END //
 --          first    does the same, but refuses a transaction that is already active
 --          last     fails unless the mark is still there, which proves that the transaction has not
 --                   ended in between, and then claims
+--          test and mark are only for fencelock_claim_locks().
 /*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_all */ /*M! DO 0 */ //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_all(
-    claims LONGBLOB, wait_ms BIGINT, step VARBINARY(16)) SQL SECURITY DEFINER
+    claims LONGBLOB, wait_ms BIGINT, step VARBINARY(16)) SQL SECURITY DEFINER COMMENT 'with has_permits'
 BEGIN
     DECLARE usual_wait BIGINT UNSIGNED DEFAULT @@innodb_lock_wait_timeout;
     DECLARE has_begun BOOLEAN;
@@ -676,12 +873,12 @@ BEGIN
         RESIGNAL;
     END;
 
-    IF claims IS NULL OR step IS NULL OR step NOT IN ('join', 'resumed', 'begun', 'first', 'last') THEN
+    IF claims IS NULL OR step IS NULL OR step NOT IN ('join', 'resumed', 'begun', 'first', 'last', 'test', 'mark') THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
             MESSAGE_TEXT = 'fencelock: the call needs a list of claims, and the step join, resumed, begun, first or last';
     END IF;
-    IF step IN ('first', 'join', 'resumed') THEN
-        CALL fencelock_has_begun(has_begun);
+    IF step <> 'last' THEN
+        /*M! SET has_begun = @@in_transaction */ /*!80000 CALL fencelock_has_begun(has_begun) */;
     END IF;
     IF step = 'first' AND has_begun THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32009,
@@ -693,7 +890,7 @@ BEGIN
                 MESSAGE_TEXT = 'fencelock: the transaction that made the claims has ended; ROLLBACK';
             RELEASE SAVEPOINT fencelock_work;
         END;
-    ELSEIF @@autocommit THEN
+    ELSEIF @@autocommit AND NOT has_begun THEN
         CALL fencelock_require_transaction();
     END IF;
     IF wait_ms IS NOT NULL THEN
@@ -702,13 +899,20 @@ BEGIN
             innodb_lock_wait_timeout = CAST(LEAST(usual_wait, GREATEST(CEILING(wait_ms / 1000), 1)) AS UNSIGNED);
     END IF;
     BEGIN
-        -- To a package, these two errors mean that nothing was done, and that it should claim one by one.
+        -- To a package, these two errors would mean that nothing was done.
         DECLARE EXIT HANDLER FOR 1305, 1370 SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32011,
             MESSAGE_TEXT = 'fencelock: a procedure of the kit cannot be called; ROLLBACK, and finish or repeat its load';
 
-        -- A transaction that has not begun has no snapshot, and the joins of a set would take one. But with
-        -- autocommit, none has begun in a trigger or function either, whose statement may have read.
-        CALL fencelock_walk_claims(claims, step IN ('join', 'resumed') AND (has_begun OR @@autocommit));
+        CASE
+            WHEN claims = '' THEN BEGIN END;
+            WHEN step = 'mark' THEN CALL fencelock_visit_claims(claims, 'mark');
+            -- A transaction that has not begun has no snapshot. But with autocommit, none has begun in a trigger
+            -- or function either, whose statement may have read.
+            WHEN step IN ('begun', 'first', 'last') OR NOT (has_begun OR @@autocommit) THEN
+                CALL fencelock_take_rows(claims, 1);
+            WHEN step = 'test' THEN CALL fencelock_test_and_take(claims);
+            ELSE CALL fencelock_compare_and_take(claims);
+        END CASE;
     END;
     IF wait_ms IS NOT NULL THEN
         SET innodb_lock_wait_timeout = usual_wait;
@@ -718,9 +922,67 @@ BEGIN
     END IF;
 END //
 
+-- What the packages call. It is fencelock_claim_all() for a caller that lets it end the transaction, so a
+-- trigger cannot call it:
+--
+-- join, resumed  take no snapshot on MariaDB, where a refusal can roll back the whole transaction. A read-only
+--                one then takes its place, so that a caller that carries on cannot commit the rest of its work.
+-- begun, first   need an empty transaction. They commit the marks of fencelock_mark_name() before they claim,
+--                so that a name's first permit does not block its others.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_claim_locks */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim_locks(
+    claims LONGBLOB, wait_ms BIGINT, step VARBINARY(16)) SQL SECURITY DEFINER
+BEGIN
+    IF step IN ('join', 'resumed') THEN
+        BEGIN
+            DECLARE EXIT HANDLER FOR 32001, 32007 BEGIN
+                DECLARE CONTINUE HANDLER FOR 1305 BEGIN
+                    DECLARE CONTINUE HANDLER FOR 1399 BEGIN END; -- XA itself allows only a rollback now
+                    START TRANSACTION READ ONLY;
+                    SAVEPOINT fencelock_refused; -- tells a package that the transaction was rolled back
+                END;
+
+                RELEASE SAVEPOINT fencelock_before_claims;
+                RESIGNAL;
+            END;
+
+            SAVEPOINT fencelock_before_claims;
+            CALL fencelock_claim_all(claims, wait_ms, 'test');
+        END;
+        IF step = 'resumed' THEN
+            SAVEPOINT fencelock_work;
+        END IF;
+    ELSEIF step IN ('begun', 'first') AND LOCATE('s ', claims) AND (LOCATE('1f3', claims) OR LOCATE('1F3', claims)) THEN
+        CALL fencelock_claim_all('', NULL, step);
+        CALL fencelock_claim_all(claims, wait_ms, 'mark');
+        COMMIT AND CHAIN NO RELEASE;
+        CALL fencelock_claim_all(claims, wait_ms, 'begun');
+    ELSE
+        CALL fencelock_claim_all(claims, wait_ms, step);
+    END IF;
+END //
+
+CALL fencelock_restore_grants() //
+
+-- Gives the new procedure to the accounts that may call fencelock_claim_all(), if this account can see them.
+DROP PROCEDURE IF EXISTS fencelock_copy_grants //
+CREATE PROCEDURE fencelock_copy_grants() SQL SECURITY INVOKER
+BEGIN
+    DECLARE EXIT HANDLER FOR SQLSTATE '42000' BEGIN END; -- access denied
+
+    IF NOT @fencelock_had_claim_locks THEN
+        SELECT JSON_ARRAYAGG(CONCAT('GRANT EXECUTE ON PROCEDURE fencelock_claim_locks TO ', QUOTE(User),
+                                    /*M! IF(Host = '', '', */ CONCAT('@', QUOTE(Host)) /*M! ) */)) -- a role has no host
+            INTO @fencelock_grants FROM mysql.procs_priv
+            WHERE Db = DATABASE() AND Routine_name = 'fencelock_claim_all' AND FIND_IN_SET('Execute', Proc_priv);
+        CALL fencelock_restore_grants();
+    END IF;
+END //
+
 DELIMITER ;
 
-CALL fencelock_restore_grants();
+CALL fencelock_copy_grants();
+DROP PROCEDURE fencelock_copy_grants;
 DROP PROCEDURE fencelock_restore_grants;
 DO IF(@fencelock_takes_turns, RELEASE_LOCK('fencelock_load'), 0);
 SET sql_mode = @fencelock_sql_mode;

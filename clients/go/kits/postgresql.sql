@@ -32,6 +32,7 @@ DO $kit$
 DECLARE
     kit_owner      name;
     earlier_tables oid[];
+    had_claim_set  boolean;
     item           record;
 BEGIN
 
@@ -481,6 +482,132 @@ BEGIN
     PERFORM fencelock.claim(resource || chr(31) || slot, token);
 END
 $$;
+
+-- What a first claim must do before the next row is locked, or a reader of both could deadlock with it.
+CREATE OR REPLACE FUNCTION fencelock.after_first_claim(resource text, address tid) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF current_setting('transaction_isolation') = 'serializable' THEN
+        PERFORM fencelock.note_row(address);
+    END IF;
+    -- Without readers, this avoids the subtransaction of await_readers(). One expression takes and
+    -- frees the lock, so no cancellation can come between.
+    IF (CASE WHEN pg_advisory_xact_lock_shared(fencelock.first_claims_lock(resource)) IS NULL THEN true
+             WHEN pg_try_advisory_lock(fencelock.readers_lock(resource))
+                 THEN NOT pg_advisory_unlock(fencelock.readers_lock(resource))
+             ELSE true END) THEN
+        PERFORM fencelock.await_readers(resource);
+    END IF;
+    RETURN true;
+END
+$$;
+
+had_claim_set := to_regproc('fencelock.claim_set') IS NOT NULL;
+
+-- The part of claim_all() that claims exclusive names, in two statements for any number of them.
+CREATE OR REPLACE FUNCTION fencelock.claim_set(resources text[], tokens bigint[]) RETURNS boolean
+LANGUAGE plpgsql SECURITY DEFINER
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    is_done boolean;
+BEGIN
+    IF fencelock.idle_timeout_ms() > 0 THEN
+        PERFORM fencelock.apply_idle_timeout();
+    END IF;
+    -- Rows are locked in the order of the list. RETURNING runs after each, and a new row has no xmax.
+    WITH claimed AS (
+        INSERT INTO fencelock.fence AS f (resource, token) SELECT unnest(resources), unnest(tokens)
+        ON CONFLICT ON CONSTRAINT fence_pkey DO UPDATE
+            SET token = excluded.token, checked_in = excluded.checked_in, checked_at = excluded.checked_at,
+                claimed_at = CASE WHEN f.token < excluded.token THEN excluded.claimed_at
+                                  WHEN f.token = excluded.token THEN f.claimed_at
+                                  WHEN fencelock.refuse(f.resource, excluded.token, f.token) IS NULL THEN NULL END
+        RETURNING CASE WHEN f.xmax = 0 THEN fencelock.after_first_claim(f.resource, f.ctid) END)
+    SELECT true INTO is_done;
+    -- A statement of its own, so that it sees the permits for which the first has waited.
+    PERFORM fencelock.refuse(split_part(f.resource, chr(31), 1), own.token, f.token)
+        FROM fencelock.fence f,
+            LATERAL (SELECT tokens[array_position(resources, split_part(f.resource, chr(31), 1))]) own (token)
+        WHERE split_part(f.resource, chr(31), 1) = ANY (resources COLLATE "default")
+            AND f.resource ~ (chr(31) || '[0-9]+$') AND f.token > own.token;
+    RETURN is_done;
+END
+$$;
+
+-- Exactly the roles that may call claim() may call the new function.
+IF NOT had_claim_set THEN
+    FOR item IN SELECT p.proname, nullif(a.grantee, 0)::regrole::text AS grantee
+            FROM pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
+            WHERE p.pronamespace = to_regnamespace('fencelock')
+                AND (p.proname = 'claim' OR p.proname = 'claim_set' AND a.grantee <> p.proowner)
+            ORDER BY p.proname DESC LOOP
+        EXECUTE format(CASE item.proname WHEN 'claim' THEN 'GRANT EXECUTE ON FUNCTION fencelock.claim_set TO %s'
+                                         ELSE 'REVOKE EXECUTE ON FUNCTION fencelock.claim_set FROM %s' END,
+                       coalesce(item.grantee, 'PUBLIC'));
+    END LOOP;
+END IF;
+
+-- The part of claim_all() that makes one claim or shared check at a time.
+CREATE OR REPLACE FUNCTION fencelock.claim_each(resources text[], tokens bigint[], are_shared boolean[],
+                                                names_the_blocked boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF names_the_blocked THEN
+        PERFORM set_config('fencelock.several', 'on', true);
+    END IF;
+    FOR i IN 1..cardinality(resources) LOOP
+        IF are_shared[i] THEN
+            PERFORM fencelock.check_shared(resources[i], tokens[i]);
+        ELSE
+            PERFORM fencelock.claim(resources[i], tokens[i]);
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- Makes all claims of a transaction. It runs with the caller's rights, so that a role that may not
+-- claim can still make shared checks.
+--
+-- resources   Sort them, or transactions can deadlock. Name one twice only with `are_shared`.
+-- are_shared  True for each shared check. NULL: there is none.
+-- wait_ms     The longest wait for each row. A shorter lock_timeout stays. NULL adds no limit.
+CREATE OR REPLACE FUNCTION fencelock.claim_all(resources text[], tokens bigint[], are_shared boolean[] DEFAULT NULL,
+                                               wait_ms int DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    usual_wait text;
+    ignored    text; -- an assignment costs much less than a PERFORM, which runs a query
+BEGIN
+    IF (cardinality(resources) = cardinality(tokens) AND 0 < ALL (tokens)) IS NOT TRUE THEN
+        RAISE EXCEPTION 'fencelock: claim_all() needs a token above 0 for each resource'
+            USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    IF wait_ms IS NOT NULL THEN
+        usual_wait := current_setting('lock_timeout');
+        IF usual_wait::interval NOT BETWEEN '1ms' AND wait_ms * interval '1ms' THEN
+            ignored := set_config('lock_timeout', greatest(wait_ms, 1)::text, true);
+        END IF;
+    END IF;
+    IF are_shared IS NOT NULL OR strpos(array_to_string(resources, '', chr(31)), chr(31)) > 0 THEN -- a slot, or NULL
+        PERFORM fencelock.claim_each(resources, tokens, are_shared, wait_ms IS NOT NULL AND cardinality(resources) > 1);
+    ELSIF wait_ms IS NULL OR cardinality(resources) = 1 THEN
+        ignored := fencelock.claim_set(resources, tokens);
+    ELSE
+        BEGIN
+            ignored := fencelock.claim_set(resources, tokens);
+        EXCEPTION WHEN lock_not_available THEN -- only a second try, name by name, can say which one is blocked
+            ignored := set_config('lock_timeout', '1', true);
+            PERFORM fencelock.claim_each(resources, tokens, NULL, true);
+        END;
+    END IF;
+    IF wait_ms IS NOT NULL THEN
+        ignored := set_config('lock_timeout', usual_wait, true);
+    END IF;
+END
+$$;
+
+-- These can do nothing that their caller may not.
+GRANT EXECUTE ON FUNCTION fencelock.after_first_claim, fencelock.claim_each, fencelock.claim_all TO PUBLIC;
 
 -- Whether this transaction has claimed or checked the resource, or one of its slots.
 CREATE OR REPLACE FUNCTION fencelock.is_claimed(resource text) RETURNS boolean
