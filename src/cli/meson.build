@@ -51,6 +51,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'run/lease.c',
     'run/lock_request.c',
     'run/notify_relay.c',
+    'run/pipes.c',
     'run/release.c',
     'run/run.c',
     'run/supervisor.c',

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cli/run/pipes.h"
 
 #define DEPTH_MAX 64
 /* PID_MAX_LIMIT of Linux. */
@@ -24,6 +25,8 @@
 #define REAP_MS 20
 /* Only a tree that keeps growing takes this long to walk, even with a tenth of a core. */
 #define LAST_WALK_MS 60000
+/* SIGKILL waits while the pipes of this many processes are looked up. */
+#define PIPE_READERS_MAX 256
 
 /* ---- The end ---- */
 
@@ -66,6 +69,7 @@ struct walk {
     int signal; /* for each process that it notes; 0: none */
     char *text;
     size_t size;
+    size_t n_visited;
 };
 
 static void walk_below(struct walk *walk, pid_t parent, int depth);
@@ -263,6 +267,22 @@ static void forget_signalled(void)
     memset(signalled.bits, 0, sizeof signalled.bits);
 }
 
+/* The youngest first, as in a signal to a process group. A shell starts a pipeline from the left,
+ * so this order protects the consumers whose input cannot be held (pipes.h). */
+static void note_children(struct walk *walk, pid_t parent)
+{
+    struct roster *roster = walk->roster;
+    size_t first = roster->n;
+
+    walk_below(walk, parent, 1);
+    for (size_t end = roster->n; first + 1 < end; first++, end--) {
+        pid_t oldest = roster->pids[first];
+
+        roster->pids[first] = roster->pids[end - 1];
+        roster->pids[end - 1] = oldest;
+    }
+}
+
 /* Notes our own children that are not noted yet, and their descendants, level by level. The second
  * round finds processes that became our own children because their parent exited during the first.
  * SIGKILL makes more parents exit, so its rounds go on until one finds no new process. */
@@ -274,10 +294,30 @@ static void note_new_trees(int signal, uint64_t until_ms)
 
     for (int round = 0; round < 2 || (signal == SIGKILL && signalled.n > n_before); round++) {
         n_before = signalled.n;
-        walk_below(&walk, getpid(), 1);
+        note_children(&walk, getpid());
         while (next < signalled.n && fl_boot_ms() < until_ms)
-            walk_below(&walk, signalled.pids[next++], 1);
+            note_children(&walk, signalled.pids[next++]);
     }
+}
+
+/* The time limit for a step that must leave time for the signals. */
+static uint64_t halfway_ms(uint64_t until_ms)
+{
+    uint64_t now_ms = fl_boot_ms();
+
+    return now_ms < until_ms ? now_ms + (until_ms - now_ms) / 2 : until_ms;
+}
+
+/* Signals the noted processes, beginning at the index `first`. */
+static void signal_roster(size_t first, int signal, uint64_t until_ms)
+{
+    uint64_t hold_until_ms = signal != SIGCONT ? halfway_ms(until_ms) : 0;
+
+    for (size_t i = first; i < signalled.n && fl_boot_ms() < hold_until_ms; i++)
+        pipes_hold_input(signalled.pids[i]);
+    for (size_t i = first; i < signalled.n && fl_boot_ms() < until_ms; i++)
+        signal_noted(&signalled, signalled.pids[i], signal);
+    pipes_release();
 }
 
 /* Notes all processes before the first one gets the signal. Otherwise a clean-up command that a
@@ -289,20 +329,34 @@ static void note_new_trees(int signal, uint64_t until_ms)
  * su(1) then suspends itself, and the kernel may send SIGHUP to the process group. */
 void descendants_signal_orphans(int signal, uint64_t until_ms)
 {
-    uint64_t now_ms = fl_boot_ms();
     size_t first = signalled.n;
 
-    if (now_ms >= until_ms)
+    if (fl_boot_ms() >= until_ms)
         return;
-    note_new_trees(0, now_ms + (until_ms - now_ms) / 2); /* leaves time for the signals */
-    for (size_t i = first; i < signalled.n && fl_boot_ms() < until_ms; i++)
-        signal_noted(&signalled, signalled.pids[i], signal);
+    note_new_trees(0, halfway_ms(until_ms));
+    signal_roster(first, signal, until_ms);
 }
 
 void descendants_signal(int signal, uint64_t until_ms)
 {
     forget_signalled();
     descendants_signal_orphans(signal, until_ms); /* each of our children is new now */
+}
+
+static bool visit_to_hold(struct walk *walk, pid_t parent, pid_t child)
+{
+    (void)parent;
+    pipes_hold_input(child);
+    if (++walk->n_visited == PIPE_READERS_MAX)
+        walk->until_ms = 0;
+    return walk->until_ms != 0;
+}
+
+void descendants_prepare_kill(uint32_t ttl_ms)
+{
+    struct walk walk = {.visit = visit_to_hold, .until_ms = fl_boot_ms() + ttl_ms / 100};
+
+    walk_below(&walk, getpid(), DEPTH_MAX);
 }
 
 /* The PID of our own child is not reused before we reap it. */
@@ -347,6 +401,7 @@ void descendants_kill_each(uint64_t until_ms)
 {
     forget_signalled();
     note_new_trees(SIGKILL, until_ms);
+    pipes_release(); /* a consumer that cannot be killed may still end by itself */
 }
 
 void descendants_give_up(void)

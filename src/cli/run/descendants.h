@@ -32,6 +32,9 @@ void descendants_signal(int signal, uint64_t until_ms);
 /* Completes the last descendants_signal(): signals each process that it did not reach and whose
  * parent has exited, with its descendants. Further calls signal no process twice. */
 void descendants_signal_orphans(int signal, uint64_t until_ms);
+/* Call it once before the first descendants_kill(). It holds the input of consumers open (pipes.h)
+ * until descendants_kill_each(), and takes at most a hundredth of the lock's `ttl_ms`. */
+void descendants_prepare_kill(uint32_t ttl_ms);
 /* Kills all for at most `for_ms`. True: no descendant is left. */
 bool descendants_kill(struct descendants *d, uint64_t for_ms);
 /* Sends SIGKILL once to each descendant, as far as it gets until `until_ms`, and does not wait for

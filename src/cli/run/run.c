@@ -19,6 +19,7 @@
 #include "cli/printing.h"
 #include "cli/run/descendants.h"
 #include "cli/run/notify_relay.h"
+#include "cli/run/pipes.h"
 #include "cli/run/supervisor.h"
 
 #define TTL_MS_DEFAULT 10000u
@@ -155,7 +156,9 @@ static int kill_command_tree(const struct main_process *process)
     }
     cli_error("the process that renews the lock was killed: also killing the command and all "
               "processes that it started");
+    descendants_prepare_kill(process->options->client.ttl_ms);
     for (uint64_t for_ms = 1000; !descendants_kill(&d, for_ms); for_ms = 20) {
+        pipes_release(); /* a consumer that cannot be killed may still end by itself */
         if (fl_boot_ms() >= until_ms) {
             descendants_give_up();
             return cli_error("cannot kill %s: still running after the lease on %s expired",
