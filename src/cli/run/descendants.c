@@ -21,6 +21,8 @@
 #define PIDS_MAX (4 * 1024 * 1024)
 /* More processes than can be signalled in a usual grace period. Any others get only SIGKILL. */
 #define NOTED_MAX (256 * 1024)
+/* Not 0, which getpgid() returns for a group whose leader is outside our PID namespace. */
+#define NO_GROUP (-2)
 /* The time limit of one call: processes may end as fast as they are reaped. */
 #define REAP_MS 20
 /* Only a tree that keeps growing takes this long to walk, even with a tenth of a core. */
@@ -308,15 +310,16 @@ static uint64_t halfway_ms(uint64_t until_ms)
     return now_ms < until_ms ? now_ms + (until_ms - now_ms) / 2 : until_ms;
 }
 
-/* Signals the noted processes, beginning at the index `first`. */
-static void signal_roster(size_t first, int signal, uint64_t until_ms)
+/* Signals the noted processes that are not in `spared_group`, beginning at the index `first`. */
+static void signal_roster(size_t first, pid_t spared_group, int signal, uint64_t until_ms)
 {
     uint64_t hold_until_ms = signal != SIGCONT ? halfway_ms(until_ms) : 0;
 
     for (size_t i = first; i < signalled.n && fl_boot_ms() < hold_until_ms; i++)
         pipes_hold_input(signalled.pids[i]);
     for (size_t i = first; i < signalled.n && fl_boot_ms() < until_ms; i++)
-        signal_noted(&signalled, signalled.pids[i], signal);
+        if (spared_group == NO_GROUP || getpgid(signalled.pids[i]) != spared_group)
+            signal_noted(&signalled, signalled.pids[i], signal);
     pipes_release();
 }
 
@@ -334,13 +337,24 @@ void descendants_signal_orphans(int signal, uint64_t until_ms)
     if (fl_boot_ms() >= until_ms)
         return;
     note_new_trees(0, halfway_ms(until_ms));
-    signal_roster(first, signal, until_ms);
+    signal_roster(first, NO_GROUP, signal, until_ms);
 }
 
 void descendants_signal(int signal, uint64_t until_ms)
 {
     forget_signalled();
     descendants_signal_orphans(signal, until_ms); /* each of our children is new now */
+}
+
+void descendants_note(uint64_t until_ms)
+{
+    forget_signalled();
+    note_new_trees(0, halfway_ms(until_ms));
+}
+
+void descendants_signal_outside(pid_t group, int signal, uint64_t until_ms)
+{
+    signal_roster(0, group, signal, until_ms);
 }
 
 static bool visit_to_hold(struct walk *walk, pid_t parent, pid_t child)

@@ -29,6 +29,11 @@ bool descendants_have_ended(struct descendants *d);
  * (fl_boot_ms()). A process that is started meanwhile, or in response to the signal, does not get
  * it. */
 void descendants_signal(int signal, uint64_t until_ms);
+/* The two halves of descendants_signal(), for a signal that someone else has sent to a process
+ * group. The first notes the descendants that exist now. The second signals those of them that are
+ * not in `group`. */
+void descendants_note(uint64_t until_ms);
+void descendants_signal_outside(pid_t group, int signal, uint64_t until_ms);
 /* Completes the last descendants_signal(): signals each process that it did not reach and whose
  * parent has exited, with its descendants. Further calls signal no process twice. */
 void descendants_signal_orphans(int signal, uint64_t until_ms);

@@ -21,15 +21,17 @@
 #include "cli/run/notify_relay.h"
 #include "cli/run/pipes.h"
 #include "cli/run/supervisor.h"
+#include "cli/run/witness.h"
 
 #define TTL_MS_DEFAULT 10000u
 
-/* Also of the guard, which has no `signals`. */
+/* Also of the guard, which has no `signals` and no `witness`. */
 struct main_process {
     const struct run_options *options;
     int supervisor; /* socket */
     pid_t child;    /* the process at its other end */
     int signals;
+    struct witness witness;
     bool is_subreaper;
     bool has_forwarded_suspend; /* and no SIGCONT since */
     pid_t command;              /* 0: the lock is not granted yet */
@@ -111,11 +113,14 @@ static void forward_signals(struct main_process *process)
         struct run_message message = {
             .type = RUN_SIGNAL, .signal = signal, .is_from_terminal = is_from_terminal};
 
-        if (signal == SIGCHLD)
+        if (signal == SIGCHLD) {
             descendants_have_ended(&orphans);
-        else if (should_forward(process, &info))
+        } else if (should_forward(process, &info)) {
+            message.is_to_group = witness_confirms(&process->witness, signal) && !is_from_terminal;
             send(process->supervisor, &message, sizeof message, MSG_NOSIGNAL | MSG_DONTWAIT);
+        }
     }
+    witness_drop_unmatched(&process->witness);
 }
 
 /* ---- Exit ---- */
@@ -207,7 +212,8 @@ static int follow_supervisor(struct main_process *process, struct notify_relay *
     for (;;) {
         struct pollfd polled[] = {{.fd = process->supervisor, .events = POLLIN},
                                   {.fd = process->signals, .events = POLLIN},
-                                  notify_relay_pollfd(relay)};
+                                  notify_relay_pollfd(relay),
+                                  {.fd = process->witness.helper.socket, .events = POLLIN}};
 
         if (poll(polled, FL_ARRAY_LEN(polled), -1) < 0)
             continue;
@@ -271,6 +277,7 @@ static int relay_messages(struct main_process *guard, int main_process)
                 note_grant(guard, &message);
             send(main_process, &message, sizeof message, MSG_NOSIGNAL);
         } else if (receive_message(main_process, &message)) {
+            witness_rule_out_others(&message);
             send(guard->supervisor, &message, sizeof message, MSG_NOSIGNAL);
         } else {
             return SIGKILL; /* the supervisor notices our end, and stops the command */
@@ -299,7 +306,7 @@ static bool has_children(void)
 
 static int run_main_process(struct run_options *options)
 {
-    struct main_process process = {.options = options};
+    struct main_process process = {.options = options, .witness.helper = HELPER_NONE};
     struct notify_relay relay = NOTIFY_RELAY_OFF;
     bool needs_guard = has_children();
     /* A daemon that is left running outlives our socket, and is the service's real main process. */
@@ -318,10 +325,12 @@ static int run_main_process(struct run_options *options)
                                   "systemd: %s. Allow AF_UNIX in the unit, or unset NOTIFY_SOCKET",
                                   strerror(errno)));
     else if (process.signals < 0 ||
-             !start_child(&process, needs_guard ? run_guard : supervisor_run, relay.from_command))
+             !start_child(&process, needs_guard ? run_guard : supervisor_run, relay.from_command) ||
+             !witness_start(&process.witness, options, process.supervisor))
         status = EXIT_STATUS(cli_error("cannot start: %s", strerror(errno)));
     else
         status = follow_supervisor(&process, &relay);
+    helper_stop(&process.witness.helper);
     notify_relay_close(&relay);
     return exit_like(status);
 }
@@ -500,8 +509,9 @@ const struct cli_command cli_run = {
         "than about half of --ttl, or if fencelock itself is killed. COMMAND and its\n"
         "child processes first get SIGTERM, and then SIGKILL after --grace.\n"
         "\n"
-        "Signals that you send to fencelock are forwarded to COMMAND. If you suspend\n"
-        "COMMAND with Ctrl-Z, it keeps the lock.\n"
+        "Signals that you send to fencelock are forwarded to COMMAND. A signal to the\n"
+        "whole process group arrives only once. If you suspend COMMAND with Ctrl-Z, it\n"
+        "keeps the lock.\n"
         "\n"
         "With --under, no new lock is acquired. COMMAND runs under an existing lease from\n"
         "\"fencelock acquire --lease\", which stays held afterwards. COMMAND is stopped\n"

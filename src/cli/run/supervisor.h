@@ -2,9 +2,10 @@
  *
  *     caller (shell, cron, systemd)
  *     └─ fencelock run    main process (run.c): signals, notifications and exit code
- *        └─ lease-keeper  supervisor: sends heartbeats; in its own process session (setsid)
- *           └─ command    in the caller's process group
- *              └─ ...
+ *        ├─ lease-keeper  supervisor: sends heartbeats; in its own process session (setsid)
+ *        │  └─ command    in the caller's process group
+ *        │     └─ ...
+ *        └─ lease-witness reports signals to the caller's process group (witness.h)
  *
  * The lock is released when the supervisor has no descendants (descendants.h). If the main process
  * is killed, the supervisor stops the command and its children. If the supervisor is killed, the
@@ -65,7 +66,7 @@ enum run_message_type {
     RUN_ENDED,     /* exit like `status`, a wait status */
     /* To the supervisor. */
     RUN_GO,     /* start the command */
-    RUN_SIGNAL, /* signal, is_from_terminal */
+    RUN_SIGNAL, /* signal, is_from_terminal, is_to_group */
     RUN_FLUSHED,
 };
 
@@ -73,6 +74,7 @@ struct run_message {
     enum run_message_type type;
     int status, signal;
     bool is_from_terminal; /* the whole process group got the signal */
+    bool is_to_group;      /* the same, but from another sender */
     pid_t command;
     char session[40];
 };

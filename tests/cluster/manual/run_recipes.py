@@ -27,6 +27,13 @@ def line_of(heading):
     return re.search(r"fencelock run .* -- .*", section)[0]
 
 
+def signals_before_sigwinch(job):
+    received = []
+    while (name := job.stdout.readline()) not in ("SIGWINCH\n", ""):
+        received.append(name)
+    return received
+
+
 class Recipes(unittest.TestCase):
     def setUp(self):
         self.bed = self.enterContext(Bed(nodes=1))
@@ -72,30 +79,33 @@ class Recipes(unittest.TestCase):
         self.install("signed-backup", "#!/bin/sh\n(sleep 30 && echo delivered) &")
         self.assertEqual(self.output_of(line_of("A job that starts an agent")), "")
 
-    def signals_of_a_cancellation(self, line):
+    def signals_of_a_cancellation(self, line, is_witness_killed=False):
         """`fencelock` is held up meanwhile, so that its signal cannot merge with the runner's."""
         job = self.start(line)
         program = int(job.stdout.readline())
+        if is_witness_killed:
+            os.kill(int(pathlib.Path(f"/proc/{job.pid}/task/{job.pid}/children").read_text().split()[1]), signal.SIGKILL)
         job.send_signal(signal.SIGSTOP)
         wait_for(lambda: stat_of(f"/proc/{job.pid}")[0] == "T", "fencelock to stop")
         os.killpg(job.pid, signal.SIGTERM)
         os.kill(program, signal.SIGWINCH)
-        received = []
-        while (name := job.stdout.readline()) not in ("SIGWINCH\n", ""):
-            received.append(name)
+        received = signals_before_sigwinch(job)
+        job.send_signal(signal.SIGWINCH)
         job.send_signal(signal.SIGCONT)
-        received.append(job.stdout.readline())
+        received += signals_before_sigwinch(job)
         os.kill(program, signal.SIGUSR1)
         self.assertEqual(job.wait(PATIENCE), 0)
         return received + job.stdout.readlines()
 
     def test_a_cancelled_deploy_gets_one_sigterm(self):
-        self.install("tofu", PRINTS_SIGNALS)
-        self.assertEqual(self.signals_of_a_cancellation(line_of("Terraform and OpenTofu")), ["SIGTERM\n"])
+        for program, heading in ("tofu", "Terraform and OpenTofu"), ("deploy.sh", "Scripts and CI jobs"):
+            self.install(program, PRINTS_SIGNALS)
+            self.assertEqual(self.signals_of_a_cancellation(line_of(heading)), ["SIGTERM\n"])
 
-    def test_control_under_the_general_line_it_gets_two(self):
-        self.install("deploy.sh", PRINTS_SIGNALS)
-        self.assertEqual(self.signals_of_a_cancellation(line_of("Scripts and CI jobs")), ["SIGTERM\n"] * 2)
+    def test_control_without_the_witness_it_gets_two(self):
+        self.install("tofu", PRINTS_SIGNALS)
+        self.assertEqual(self.signals_of_a_cancellation(line_of("Terraform and OpenTofu"), is_witness_killed=True),
+                         ["SIGTERM\n"] * 2)
 
     def stop_service(self, script):
         """As with KillMode=mixed, only `fencelock` gets the signal. The server drains until SIGUSR1."""
