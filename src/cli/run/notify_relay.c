@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/str.h"
 #include "cli/run/descendants.h"
 
 /* How long the exit waits for room in systemd's queue. The lock is already released by then. */
@@ -53,8 +54,11 @@ static bool bind_own_socket(struct notify_relay *relay)
             continue;
         relay->own_address = address;
         /* Like systemd's socket, ours is open to all users, because the command may change its
-         * user. may_notify() checks each sender. */
-        return (name[0] == '@' || chmod(name, 0666) == 0) && setenv("NOTIFY_SOCKET", name, 1) == 0;
+         * user. may_notify() checks each sender. The sticky bit keeps systemd-tmpfiles from
+         * deleting the file after ten days: with PrivateTmp=yes, it cannot see that the socket is
+         * in use. */
+        return (name[0] == '@' || chmod(name, S_ISVTX | 0666) == 0) &&
+               setenv("NOTIFY_SOCKET", name, 1) == 0;
     }
     return false;
 }
@@ -82,14 +86,14 @@ static void close_descriptors(struct notification *message)
         close(message->fds[--message->n_fds]);
 }
 
-/* systemd takes each message for our own, so a stranger must not get one through. Root and our own
- * user are no strangers, because they could also kill this process. */
+/* systemd takes each message for one from our unit, so a stranger must not get one through. Root
+ * and our own user are no strangers, because they could also kill this process. */
 static bool may_notify(const struct ucred *sender)
 {
     return sender->uid == 0 || sender->uid == geteuid() || descendants_include(sender->pid);
 }
 
-/* Returns false if no message is queued. A message that must not be relayed gets the length 0. */
+/* Returns false if no message is queued. A message that is too large gets the length 0. */
 static bool receive_message(int from, struct notification *ret_message)
 {
     union control control;
@@ -99,23 +103,19 @@ static bool receive_message(int from, struct notification *ret_message)
                             .msg_control = &control,
                             .msg_controllen = sizeof control};
     ssize_t len = recvmsg(from, &header, MSG_CMSG_CLOEXEC);
-    bool is_allowed = false;
 
     if (len < 0)
         return false;
+    ret_message->sender = (struct ucred){.uid = (uid_t)-1};
     for (struct cmsghdr *c = CMSG_FIRSTHDR(&header); c != NULL; c = CMSG_NXTHDR(&header, c)) {
-        struct ucred sender;
-
         if (c->cmsg_type == SCM_RIGHTS) {
             ret_message->n_fds = (c->cmsg_len - CMSG_LEN(0)) / sizeof(int);
             memcpy(ret_message->fds, CMSG_DATA(c), ret_message->n_fds * sizeof(int));
         } else if (c->cmsg_type == SCM_CREDENTIALS) {
-            memcpy(&sender, CMSG_DATA(c), sizeof sender);
-            is_allowed = may_notify(&sender);
+            memcpy(&ret_message->sender, CMSG_DATA(c), sizeof ret_message->sender);
         }
     }
-    ret_message->len =
-        is_allowed && (header.msg_flags & (MSG_TRUNC | MSG_CTRUNC)) == 0 ? (size_t)len : 0;
+    ret_message->len = (header.msg_flags & (MSG_TRUNC | MSG_CTRUNC)) == 0 ? (size_t)len : 0;
     return true;
 }
 
@@ -125,9 +125,11 @@ static bool starts_with(const char *line, size_t len, const char *start)
 }
 
 /* Removes the lines MAINPID=, MAINPIDFDID= and MAINPIDFD=. The last one names the process by the
- * message's descriptor. */
-static void remove_main_pid(struct notification *message)
+ * message's descriptor. Returns the value of MAINPID=, or 0 if there is none. */
+static pid_t remove_main_pid(struct notification *message)
 {
+    const size_t key_len = strlen("MAINPID=");
+    uint64_t pid = 0;
     size_t kept = 0;
 
     for (size_t at = 0, len; at < message->len; at += len) {
@@ -136,16 +138,21 @@ static void remove_main_pid(struct notification *message)
         len = end != NULL ? (size_t)(end + 1 - line) : message->len - at;
         if (starts_with(line, len, "MAINPIDFD=1")) {
             close_descriptors(message);
+        } else if (starts_with(line, len, "MAINPID=")) {
+            struct fl_str value = {line + key_len, len - key_len - (end != NULL)};
+
+            if (!fl_str_to_number(value, INT32_MAX, &pid))
+                pid = 0;
         } else if (!starts_with(line, len, "MAINPID")) {
             memmove(message->text + kept, line, len);
             kept += len;
         }
     }
     message->len = kept;
+    return (pid_t)pid;
 }
 
-/* Returns false if the receiver's queue is full. After any other failure, the message is lost, as
- * it would be without us. */
+/* Returns false and sets errno if it fails. */
 static bool send_message(int to, struct notification *message)
 {
     union control control = {0};
@@ -160,7 +167,7 @@ static bool send_message(int to, struct notification *message)
             .cmsg_len = CMSG_LEN(fds_size), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
         memcpy(control.bytes + CMSG_LEN(0), message->fds, fds_size);
     }
-    return sendmsg(to, &header, MSG_NOSIGNAL) >= 0 || errno != EAGAIN;
+    return sendmsg(to, &header, MSG_NOSIGNAL) >= 0;
 }
 
 /* ---- Relaying ---- */
@@ -182,24 +189,74 @@ static void finish_message(struct notify_relay *relay)
     relay->to_systemd = -1;
 }
 
+/* Keeps the message if systemd's queue is full. After any other failure, the message is lost, as it
+ * would be without us. */
+static void send_to_systemd(struct notify_relay *relay)
+{
+    bool is_connected = relay->to_systemd >= 0 || connect_to_systemd(relay);
+
+    if (!is_connected || send_message(relay->to_systemd, &relay->message) || errno != EAGAIN)
+        finish_message(relay);
+}
+
+/* The helper works with its own copy of the relay, and acknowledges each message with one byte. */
+static void serve_as_notifier(int main_process, void *ctx)
+{
+    struct notify_relay *relay = ctx;
+
+    setsid(); /* so that a SIGSTOP to the caller's process group cannot hold up later messages */
+    while (receive_message(main_process, &relay->message) && relay->message.len != 0) {
+        for (send_to_systemd(relay); relay->to_systemd >= 0; send_to_systemd(relay))
+            poll(&(struct pollfd){.fd = relay->to_systemd, .events = POLLOUT}, 1, -1);
+        send(main_process, "", 1, MSG_NOSIGNAL);
+    }
+}
+
+bool notify_relay_start(struct notify_relay *relay, const struct run_options *options)
+{
+    return relay->from_command < 0 ||
+           helper_start(&relay->notifier, options, "lease-notifier", serve_as_notifier, relay);
+}
+
+static void route_message(struct notify_relay *relay)
+{
+    struct notification *message = &relay->message;
+    bool is_from_service = message->sender.pid == relay->service;
+    pid_t successor = remove_main_pid(message);
+
+    if (is_from_service && descendants_include(successor))
+        relay->service = successor;
+    if (message->len == 0 || !(is_from_service || may_notify(&message->sender))) {
+        finish_message(relay);
+    } else if (is_from_service) {
+        send_to_systemd(relay);
+    } else {
+        relay->is_notifier_busy = send_message(relay->notifier.socket, message);
+        finish_message(relay);
+    }
+}
+
 /* Returns false if there was no message to relay. */
 static bool relay_message(struct notify_relay *relay)
 {
-    bool may_send = relay->to_systemd >= 0;
+    char ack;
 
-    if (!may_send) {
-        if (!receive_message(relay->from_command, &relay->message))
-            return false;
-        remove_main_pid(&relay->message);
-        may_send = relay->message.len != 0 && connect_to_systemd(relay);
-    }
-    if (!may_send || send_message(relay->to_systemd, &relay->message))
-        finish_message(relay);
+    if (relay->is_notifier_busy)
+        relay->is_notifier_busy =
+            recv(relay->notifier.socket, &ack, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN;
+    else if (relay->to_systemd >= 0)
+        send_to_systemd(relay);
+    else if (receive_message(relay->from_command, &relay->message))
+        route_message(relay);
+    else
+        return false;
     return true;
 }
 
 struct pollfd notify_relay_pollfd(const struct notify_relay *relay)
 {
+    if (relay->is_notifier_busy)
+        return (struct pollfd){.fd = relay->notifier.socket, .events = POLLIN};
     if (relay->to_systemd >= 0)
         return (struct pollfd){.fd = relay->to_systemd, .events = POLLOUT};
     return (struct pollfd){.fd = relay->from_command, .events = POLLIN};
@@ -220,10 +277,11 @@ void notify_relay_close(struct notify_relay *relay)
     while (relay_message(relay)) {
         struct pollfd room = notify_relay_pollfd(relay);
 
-        if (relay->to_systemd >= 0 && poll(&room, 1, LAST_MESSAGE_MS) <= 0)
+        if (room.fd != relay->from_command && poll(&room, 1, LAST_MESSAGE_MS) <= 0)
             break;
     }
     finish_message(relay);
+    helper_stop(&relay->notifier);
     close(relay->from_command);
     relay->from_command = -1;
 }

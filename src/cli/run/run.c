@@ -226,8 +226,10 @@ static int follow_supervisor(struct main_process *process, struct notify_relay *
             return EXIT_STATUS(kill_command_tree(process));
         if (message.type == RUN_ENDED)
             return reap_child(process, &message);
-        if (message.type == RUN_READY)
+        if (message.type == RUN_READY) {
             note_grant(process, &message);
+            relay->service = message.command;
+        }
         send(process->supervisor, message.type == RUN_READY ? &go : &flushed, sizeof go,
              MSG_NOSIGNAL);
     }
@@ -326,6 +328,7 @@ static int run_main_process(struct run_options *options)
                                   strerror(errno)));
     else if (process.signals < 0 ||
              !start_child(&process, needs_guard ? run_guard : supervisor_run, relay.from_command) ||
+             !notify_relay_start(&relay, options) ||
              !witness_start(&process.witness, options, process.supervisor))
         status = EXIT_STATUS(cli_error("cannot start: %s", strerror(errno)));
     else

@@ -1,11 +1,12 @@
 /* The processes of `fencelock run`:
  *
  *     caller (shell, cron, systemd)
- *     └─ fencelock run    main process (run.c): signals, notifications and exit code
- *        ├─ lease-keeper  supervisor: sends heartbeats; in its own process session (setsid)
- *        │  └─ command    in the caller's process group
+ *     └─ fencelock run      main process (run.c): signals, notifications and exit code
+ *        ├─ lease-keeper    supervisor: sends heartbeats; in its own process session (setsid)
+ *        │  └─ command      in the caller's process group
  *        │     └─ ...
- *        └─ lease-witness reports signals to the caller's process group (witness.h)
+ *        ├─ lease-notifier  only under systemd: speaks for the command's children (notify_relay.h)
+ *        └─ lease-witness   reports signals to the caller's process group (witness.h)
  *
  * The lock is released when the supervisor has no descendants (descendants.h). If the main process
  * is killed, the supervisor stops the command and its children. If the supervisor is killed, the

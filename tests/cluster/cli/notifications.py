@@ -4,6 +4,8 @@ import os
 import pathlib
 import signal
 import socket
+import stat
+import struct
 import subprocess
 import tempfile
 import unittest
@@ -47,6 +49,40 @@ class Notifications(unittest.TestCase):
     def receive(self):
         text, fds, _, _ = socket.recv_fds(self.manager, 8192, 253)
         return text.decode(), [self.enterContext(open(fd, "rb", 0)) for fd in fds]
+
+    def receive_with_sender(self):
+        text, ((_, _, credentials),), _, _ = self.manager.recvmsg(8192, socket.CMSG_SPACE(12))
+        return text.decode(), struct.unpack("iII", credentials)[0]
+
+    def test_only_the_command_and_its_named_successor_speak_as_the_main_process(self):
+        self.manager.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+        process = self.start(r"""
+def in_child(work):
+    if os.fork() == 0:
+        work(), os._exit(0)
+    os.wait()
+for i in range(50):
+    notify(f"COMMAND={i}")
+    in_child(lambda: (notify(f"MAINPID={os.getpid()}"), notify(f"CHILD={i}")))
+notify("MAINPID=1"), notify("COMMAND=last")
+turn, pass_turn = os.pipe()
+if (successor := os.fork()) == 0:
+    os.read(turn, 1), notify("SUCCESSOR=1"), sys.stdin.read(), os._exit(0)
+notify(f"MAINPID={successor}\n"), notify("FORMER=1"), os.write(pass_turn, b"x"), os.wait()""")
+        expected = [entry for i in range(50) for entry in ((f"COMMAND={i}", True), (f"CHILD={i}", False))]
+        expected += ("COMMAND=last", True), ("FORMER=1", False), ("SUCCESSOR=1", True)
+        received = [self.receive_with_sender() for _ in expected]
+        self.assertEqual([(text, sender == process.pid) for text, sender in received], expected)
+
+    def test_a_childs_descriptors_arrive_even_if_the_command_exits_at_once(self):
+        process = self.start("""
+if os.fork() == 0:
+    kept = os.pipe()
+    os.write(kept[1], b"state"), notify("FDSTORE=1", *[kept[0]] * 253), notify("STATUS=last")""")
+        self.assertEqual(process.wait(PATIENCE), 0)
+        text, files = self.receive()
+        self.assertEqual((text, len(files), files[-1].read(5)), ("FDSTORE=1", 253, b"state"))
+        self.assertEqual(self.receive(), ("STATUS=last", []))
 
     def test_all_but_the_main_process_id_arrives_in_order(self):
         self.start(r"""
@@ -98,7 +134,7 @@ sys.stdin.read()""")
         for ending, code in ("", 0), ("os.kill(os.getpid(), 15)", -signal.SIGTERM):
             process = self.start(f"print(os.environ['NOTIFY_SOCKET']); input(); {ending}")
             path = pathlib.Path(self.line_of(process))
-            self.assertTrue(path.is_socket())
+            self.assertEqual(stat.filemode(path.stat().st_mode), "srw-rw-rwT")  # systemd-tmpfiles spares a sticky file
             print(file=process.stdin, flush=True)
             self.assertEqual((process.wait(PATIENCE), path.exists()), (code, False))
 
