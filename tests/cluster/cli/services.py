@@ -22,7 +22,7 @@ if "drop" in sys.argv:
     os.setuid(65534)
 if "store" in sys.argv:
     print("fds", systemd.sd_listen_fds(0))
-    systemd.sd_pid_notify_with_fds(0, 0, b"FDSTORE=1", (ctypes.c_int * 1)(os.pipe()[0]), 1)
+    systemd.sd_pid_notify_with_fds(0, 0, b"FDSTORE=1", (ctypes.c_int * 1)(os.open("/dev/null", os.O_RDONLY)), 1)
     print("barrier", systemd.sd_notify_barrier(0, ctypes.c_uint64(60_000_000)))
 if "place" in sys.argv:
     print(os.environ["NOTIFY_SOCKET"].partition("fencelock")[0])
