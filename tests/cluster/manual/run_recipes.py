@@ -84,7 +84,8 @@ class Recipes(unittest.TestCase):
         job = self.start(line)
         program = int(job.stdout.readline())
         if is_witness_killed:
-            os.kill(int(pathlib.Path(f"/proc/{job.pid}/task/{job.pid}/children").read_text().split()[1]), signal.SIGKILL)
+            _, witness = pathlib.Path(f"/proc/{job.pid}/task/{job.pid}/children").read_text().split()
+            os.kill(int(witness), signal.SIGKILL)
         job.send_signal(signal.SIGSTOP)
         wait_for(lambda: stat_of(f"/proc/{job.pid}")[0] == "T", "fencelock to stop")
         os.killpg(job.pid, signal.SIGTERM)
