@@ -85,7 +85,7 @@ export type ClaimResult<T> =
  *
  * Pass a Drizzle, Knex, Kysely, postgres.js 4, Prisma, Sequelize or TypeORM transaction. You can also pass a pg,
  * mysql2 or better-sqlite3 connection on which you have begun a transaction. With MikroORM, pass the EntityManager,
- * whose identity map the claim then clears. Always await the claim, or it fails.
+ * whose entities the claim then reloads. Always await the claim, or it fails.
  */
 export function claim<T extends object>(transaction: T, lock: Grant | readonly Grant[], options?: ClaimOptions): ClaimResult<T>;
 /**

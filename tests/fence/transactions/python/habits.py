@@ -579,10 +579,12 @@ def a_session_that_cannot_commit_its_connection_says_so(driver, _, lock):
     with driver.engine.connect() as connection:
         with sqlalchemy.orm.Session(connection) as session, fenced(session, lock):
             pass
-        with connection.begin(), sqlalchemy.orm.Session(connection) as session:
-            with warns("unless you commit"), fenced(session, lock):
-                session.add(driver.Invoice(id="joined"))
-            expect.assertIsNotNone(session.get(driver.Invoice, "joined"))
+        connection.execute(sqlalchemy.insert(driver.Invoice).values(id="joined"))
+        with sqlalchemy.orm.Session(connection) as session:
+            for source in session, session, sqlalchemy.orm.sessionmaker(connection):
+                with refused("IN_TRANSACTION", r"connection.commit\(\) first"), fenced(source, lock):
+                    expect.fail("the work runs")
+        connection.commit()  # The refusals have kept the row that is deleted here.
         with connection.begin(), sqlalchemy.orm.Session(connection) as session:
             session.delete(session.get(driver.Invoice, "joined"))
             session.commit()
@@ -590,6 +592,31 @@ def a_session_that_cannot_commit_its_connection_says_so(driver, _, lock):
             session.get(driver.Invoice, "INV-55102")
             with expect.assertRaisesRegex(FenceError, "does not commit"), fenced(session, lock):
                 pass
+
+
+@habit("sqlalchemy-session")
+def a_test_that_rolls_back_can_ask_to_join_its_transaction(driver, _, lock):
+    if sqlalchemy.__version__.startswith("1."):
+        return
+    for mode in "create_savepoint", "rollback_only":
+        with driver.engine.connect() as connection:
+            connection.exec_driver_sql("BEGIN" if connection.dialect.name == "sqlite" else "SELECT 1")
+            with sqlalchemy.orm.Session(connection, join_transaction_mode=mode) as session:
+                with fenced(session, lock):
+                    session.add(driver.Invoice(id="undone"))
+                expect.assertIsNotNone(session.get(driver.Invoice, "undone"))
+            connection.rollback()
+            expect.assertIsNone(connection.scalar(sqlalchemy.select(driver.Invoice.id).filter_by(id="undone")))
+
+
+@habit("sqlalchemy-async")
+async def an_async_session_that_cannot_commit_its_connection_is_refused(driver, _, lock):
+    async with driver.engine.connect() as connection:
+        await connection.exec_driver_sql("SET LOCAL lock_timeout = 0")
+        async with sqlalchemy.ext.asyncio.AsyncSession(connection) as session:
+            with refused("IN_TRANSACTION", "does not commit"):
+                async with fenced(session, lock):
+                    expect.fail("the work runs")
 
 
 @habit("sqlalchemy-async")
