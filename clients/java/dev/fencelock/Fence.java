@@ -338,6 +338,7 @@ public final class Fence {
 
     private <T, E extends Exception> T transact(Connection connection, Query<T, E> work) throws SQLException, E {
         Dialect store = Dialect.of(connection);
+        ManagedTransactions.refuse(store, connection);
         var transaction = new MarkedTransaction(store, connection);
         boolean wasAutoCommit = connection.getAutoCommit();
         connection.setAutoCommit(false);
