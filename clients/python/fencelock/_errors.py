@@ -90,7 +90,8 @@ class FenceError(Error):
     """The fence cannot protect this transaction.
 
     `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED, NO_KIT, NOT_CLAIMED, OTHER_CONNECTION,
-    OTHER_DATABASE or OUTDATED_READ. With S3, MongoDB and DynamoDB, it can also be NOT_FENCED or NO_CONDITIONS."""
+    OTHER_DATABASE or OUTDATED_READ. With S3, MongoDB and DynamoDB, it can also be NOT_FENCED, NO_CONDITIONS or
+    NO_RECORD."""
 
 
 class Unavailable(Error):
