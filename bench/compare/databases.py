@@ -13,7 +13,7 @@ from rig.proxy import Proxy
 from scenarios.package_load import process_cpu_seconds
 
 from . import servers, versions
-from .main_job_tables import CALLERS, NAMES
+from .main_job_tables import CALLERS, SET_SIZES
 
 TABLES = ("CREATE TABLE account (name varchar(64) PRIMARY KEY, balance integer NOT NULL DEFAULT 0);"
           "CREATE TABLE etcd_fence (name varchar(64) PRIMARY KEY, token bigint NOT NULL);"
@@ -47,6 +47,7 @@ class Database:
         self.distant_port: int = ZONES.distant({0: server.port}, stack)[0]
         self.counter: RoundTripCounter = stack.enter_context(RoundTripCounter(self.distant_port))
         self.jobs = 0  # that the clients have reported
+        self.new_names = 0  # that those jobs have written to etcd's fence
 
     def pids(self) -> list[int]:
         raise NotImplementedError
@@ -58,6 +59,11 @@ class Database:
         commits = int(self.server.sql("SELECT sum(balance) FROM account").stdout)
         if commits != self.jobs:
             raise SystemExit(f"{client}: {self.jobs} jobs were reported, but {type(self).__name__} has {commits}")
+
+    def check_new_names(self, client: str) -> None:
+        rows = int(self.server.sql("SELECT count(*) FROM etcd_fence WHERE name LIKE '%/%/%'").stdout)
+        if rows != self.new_names:
+            raise SystemExit(f"{client}: {self.new_names} names should be new, but {type(self).__name__} has {rows}")
 
 
 class PostgreSQL(Database):
@@ -101,7 +107,7 @@ def with_placeholders(text: str, placeholder: str) -> str:
 def statements(placeholders: dict[str, str]) -> dict[str, str]:
     """The clients' environment: `DATABASE_STATEMENT_NAMES`. `placeholders` has the form of a parameter, by database."""
     found = {}
-    for (database, kind), names in itertools.product(DATABASES.items(), NAMES):
+    for (database, kind), names in itertools.product(DATABASES.items(), SET_SIZES):
         texts = {"read": "SELECT balance FROM account WHERE name = ?",
                  "write": "UPDATE account SET balance = ? WHERE name = ?",
                  "advisory": f"SELECT {', '.join([kind.ADVISORY_LOCK] * names)}",

@@ -1,8 +1,9 @@
 """The main job: a lock, a fenced transaction and the release, in three zones. bench/README.md has the method.
 
 One program for each language plays all ways, by the protocol of bench/scenarios/package_load.py. Its arguments are the
-addresses of Fencelock and etcd. A worker's name is `DATABASE:PORT:WAY:NAME,NAME...`. The worker locks all these names,
-and raises the balance of the first. It keeps one connection for each port and first name."""
+addresses of Fencelock and etcd. A worker's name is `DATABASE:PORT:WAY:NAME,NAME...:TURN`. The worker locks all these
+names, and raises the balance of the first. It keeps one connection for each port and first name. Unless TURN is empty,
+the worker's Nth job locks new names instead, of the form `NAME/TURN/N`."""
 # mypy: allow-untyped-calls
 import tempfile
 import time
@@ -10,7 +11,7 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from functools import partial
-from itertools import cycle, product
+from itertools import count, cycle, product
 from pathlib import Path
 
 import rig
@@ -27,15 +28,20 @@ from .report import progress
 WARM_UP_TURN_S = 0.1
 COUNTED_JOBS = 3  # a driver prepares its statements in one of them, at most
 
+turns = count(1)
+
 
 def play(client: Client, database: Database, port: int, case: Case, seconds: float) -> tuple[float, float, float]:
     """Jobs per second, the median time of a job, and the database's CPU time for each job."""
-    workers = [f"{case.database}:{port}:{case.way}:" + ",".join(f"{caller}/{i}" for i in range(case.names))
+    turn = next(turns) if case.has_new_names else ""
+    workers = [f"{case.database}:{port}:{case.way}:{','.join(f'{caller}/{i}' for i in range(case.set_size))}:{turn}"
                for caller in range(case.callers)]
     cpu_before = database.cpu_seconds_by_process()
     jobs, _, elapsed, median, _ = client.figures(seconds, workers)
     cpu_s = sum(used - cpu_before.get(pid, 0) for pid, used in database.cpu_seconds_by_process().items())
     database.jobs += int(jobs)
+    if case.has_new_names and case.way == "etcd":
+        database.new_names += int(jobs) * case.set_size
     return jobs / elapsed, median, cpu_s / jobs
 
 
@@ -89,6 +95,7 @@ def measure(options: Namespace) -> Iterator[str]:
                 results[language.title] = measure_client(client, databases, warm_up_s, options)
             for database in databases.values():
                 database.check_commits(language.title)
+                database.check_new_names(language.title)
     yield from tables(results)
     yield (f"Medians of {options.rounds} x {options.seconds:g} s, in alternating turns. Five servers each; {ZONES}. "
            f"The database is {ZONES.round_trip_us / 1000:g} ms away, and does not sync its commits.")

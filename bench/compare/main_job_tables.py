@@ -4,19 +4,29 @@ from typing import NamedTuple
 
 from .report import table
 
-CALLERS = NAMES = 1, 64
+CALLERS = SET_SIZES = 1, 64
+NAMES = "1", "1-new", "64", "64-new"  # A new name has never been locked or claimed before, like the name of an invoice.
 # In the order of their turns. Work that etcd defers then falls on a way that is not compared with etcd.
 WAYS = {"fenced": "`fenced`", "claim": "`claim`", "background": "`fenced`, background release",
         "etcd": "etcd, fenced", "bare": "no lock", "advisory": "advisory lock"}
 OTHERS, OURS = ("bare", "advisory", "etcd"), ("fenced", "claim", "background")
+BASELINE = "etcd"  # the way by which ours are divided
 DATABASE_TITLES = {"postgresql": "PostgreSQL", "mariadb": "MariaDB"}
 
 
 class Case(NamedTuple):
     database: str
-    names: int
+    names: str
     callers: int
     way: str
+
+    @property
+    def set_size(self) -> int:
+        return int(self.names.removesuffix("-new"))
+
+    @property
+    def has_new_names(self) -> bool:
+        return self.names.endswith("-new")
 
 
 class Figures(NamedTuple):
@@ -32,24 +42,23 @@ Results = dict[Case, Figures]
 class Measure(NamedTuple):
     caption: str
     callers: int
-    baseline: str  # the way by which ours are divided
     figure: Callable[[Figures], float]
     text: Callable[[Figures], str]
 
     def cells(self, results: Results, case: Case) -> list[str]:
         ways = {way: results[case._replace(way=way)] for way in WAYS}
-        baseline = self.figure(ways[self.baseline])
+        baseline = self.figure(ways[BASELINE])
         return [*(self.text(ways[way]) for way in OTHERS),
                 *(f"{self.text(ways[way])} ({self.figure(ways[way]) / baseline:.2f})" for way in OURS)]
 
 
 MEASURES = [
-    Measure("The median time of a job with one caller, and in parentheses its ratio to etcd's:", 1, "etcd",
+    Measure("The median time of a job with one caller, and in parentheses its ratio to etcd's:", 1,
             lambda of: of.median_s, lambda of: f"{of.median_s * 1000:.1f} ms"),
-    Measure("Jobs per second with 64 callers, and in parentheses their ratio to etcd's:", 64, "etcd",
+    Measure("Jobs per second with 64 callers, and in parentheses their ratio to etcd's:", 64,
             lambda of: of.jobs_per_s, lambda of: f"{of.jobs_per_s:,.0f}"),
     Measure("A job's round trips to the database, and the database's CPU time, with one caller. The parentheses\n"
-            "show the ratio to the CPU time without a lock:", 1, "bare",
+            "show the ratio to the CPU time with etcd, whose fence is one upsert:", 1,
             lambda of: of.cpu_s, lambda of: f"{of.round_trips} / {of.cpu_s * 1e6:,.0f} µs"),
 ]
 
@@ -58,8 +67,8 @@ def tables(by_language: dict[str, Results]) -> Iterator[str]:
     head = ["database", "names", "language", *(WAYS[way] for way in (*OTHERS, *OURS))]
     cases = next(iter(by_language.values()))
     for measure in MEASURES:
-        rows = [[DATABASE_TITLES[case.database], str(case.names), language, *measure.cells(results, case)]
-                for case in cases if (case.callers, case.way) == (measure.callers, measure.baseline)
+        rows = [[DATABASE_TITLES[case.database], case.names.replace("-", " "), language, *measure.cells(results, case)]
+                for case in cases if (case.callers, case.way) == (measure.callers, BASELINE)
                 for language, results in by_language.items()]
         if rows:
             yield measure.caption

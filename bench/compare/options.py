@@ -49,7 +49,7 @@ def read_options(description: str, choices: dict[str, list[str]]) -> dict[str, a
         parts.add_argument(flag(part), nargs="*", choices=choices[part], help=meaning)
     parser.add_argument("--databases", nargs="+", choices=list(DATABASES), help="the main job only on these")
     parser.add_argument("--callers", nargs="+", type=int, choices=CALLERS, help="the main job only with these")
-    parser.add_argument("--names", nargs="+", type=int, choices=NAMES, help="the main job only with sets of this size")
+    parser.add_argument("--names", nargs="+", choices=NAMES, help="the main job only with these names")
     parser.add_argument("--tier", choices=TIERS, help="only these locks of the packages")
     parser.add_argument("--against", nargs="?", type=release, const=AGAINST, default=NO_RELEASE,
                         help="also the packages of the last release, or of this commit, built tree or build directory")

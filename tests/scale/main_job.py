@@ -21,7 +21,7 @@ def main_job(*options):
 class MainJob(unittest.TestCase):
     def test_one_caller_has_times_and_costs_for_each_way(self):
         text, (times, costs) = main_job("--callers", "1")
-        rows = list(itertools.product(["PostgreSQL", "MariaDB"], ["1", "64"], LANGUAGES))
+        rows = list(itertools.product(["PostgreSQL", "MariaDB"], ["1", "1 new", "64", "64 new"], LANGUAGES))
         self.assertEqual((list(times), list(costs)), (rows, rows))
         self.assertRegex(text, r"Servers: etcd 3\.\S+, Fencelock \S+, MariaDB \S+, PostgreSQL \d")
         self.assertNotIn("unknown version", text)
@@ -43,7 +43,7 @@ class MainJob(unittest.TestCase):
 
     def test_bad_input_is_named(self):
         self.assertIn("only to --main-job", run(COMPARE, "--speed", "--callers", "1", code=2).stderr)
-        self.assertIn("choose from 1, 64", run(COMPARE, "--main-job", "--names", "2", code=2).stderr)
+        self.assertIn("1-new", run(COMPARE, "--main-job", "--names", "2", code=2).stderr)
 
 
 if __name__ == "__main__":

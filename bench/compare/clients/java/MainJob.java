@@ -29,9 +29,12 @@ final class MainJob {
     private static final Map<String, Connection> CONNECTIONS = new HashMap<>();
 
     private final String database;
-    private final List<String> names;
+    private final List<String> stems;
+    private final String turn;
     private final Connection connection;
     private final Map<String, String> sql = new HashMap<>();
+    private List<String> names;
+    private long jobs;
 
     public static void main(String[] args) throws Exception {
         Client client = new Client(args[0]);
@@ -39,9 +42,9 @@ final class MainJob {
         var etcd = io.etcd.jetcd.Client.builder().endpoints("http://" + args[1]).build();
         PutOption leased = PutOption.builder().withLeaseId(etcd.getLeaseClient().grant(LEASE_S).get().getID()).build();
         Load.serve(word -> {
-            String[] parts = word.split(":");
-            MainJob worker = new MainJob(parts[0], parts[1], List.of(parts[3].split(",")));
-            return switch (parts[2]) {
+            String[] parts = word.split(":", -1);
+            MainJob worker = new MainJob(parts[0], parts[1], List.of(parts[3].split(",")), parts[4]);
+            Load.Guard job = switch (parts[2]) {
                 case "bare" -> section -> worker.workAndCommit();
                 case "advisory" -> section -> worker.advisory();
                 case "etcd" -> section -> worker.etcd(etcd.getKVClient(), leased);
@@ -50,12 +53,18 @@ final class MainJob {
                 case "claim" -> section -> worker.claim(client);
                 default -> throw new IllegalArgumentException("unknown way: " + parts[2]);
             };
+            return section -> {
+                worker.chooseNames();
+                job.underLock(section);
+            };
         });
     }
 
-    private MainJob(String database, String port, List<String> names) {
+    private MainJob(String database, String port, List<String> names, String turn) {
         this.database = database;
         this.names = names;
+        this.stems = names;
+        this.turn = turn;
         connection = CONNECTIONS.computeIfAbsent(port + ":" + names.get(0), key -> connect(database, port));
         for (String purpose : List.of("read", "write", "advisory", "fence")) {
             sql.put(purpose, System.getenv(database + "_" + purpose + "_" + names.size()));
@@ -73,6 +82,13 @@ final class MainJob {
         }
     }
 
+    private void chooseNames() {
+        if (!turn.isEmpty()) {
+            String suffix = "/" + turn + "/" + ++jobs;
+            names = stems.stream().map(stem -> stem + suffix).toList();
+        }
+    }
+
     private PreparedStatement executed(Connection on, String purpose, Object... values) throws SQLException {
         PreparedStatement statement = on.prepareStatement(sql.get(purpose));
         for (int i = 0; i < values.length; i++) {
@@ -83,9 +99,9 @@ final class MainJob {
     }
 
     private void work(Connection on) throws SQLException {
-        try (PreparedStatement read = executed(on, "read", names.get(0)); ResultSet account = read.getResultSet()) {
+        try (PreparedStatement read = executed(on, "read", stems.get(0)); ResultSet account = read.getResultSet()) {
             account.next();
-            executed(on, "write", account.getInt(1) + 1, names.get(0)).close();
+            executed(on, "write", account.getInt(1) + 1, stems.get(0)).close();
         }
     }
 

@@ -39,6 +39,7 @@ class Worker {
     this.database = database;
     this.connection = connection;
     this.names = names;
+    this.account = names[0];
     this.sql = Object.fromEntries(["read", "write", "advisory", "fence"].map((purpose) =>
       [purpose, process.env[`${database}_${purpose}_${names.length}`]]));
   }
@@ -55,8 +56,8 @@ class Worker {
   }
 
   async work(connection = this.connection) {
-    const [{ balance }] = await this.execute("read", [this.names[0]], connection);
-    await this.execute("write", [balance + 1, this.names[0]], connection);
+    const [{ balance }] = await this.execute("read", [this.account], connection);
+    await this.execute("write", [balance + 1, this.account], connection);
   }
 
   /** @param {() => Promise<unknown>} [first] */
@@ -106,10 +107,15 @@ class Worker {
 }
 
 serve((word) => {
-  const [database, port, way, list] = word.split(":");
+  const [database, port, way, list, turn] = word.split(":");
   const names = list.split(",");
   const key = `${port}:${names[0]}`;
   if (!connections.has(key)) connections.set(key, connect(database, Number(port)));
   const worker = connections.get(key).then((/** @type {any} */ connection) => new Worker(database, connection, names));
-  return async () => (await worker)[way]();
+  let jobs = 0;
+  return async () => {
+    const ready = await worker, suffix = `/${turn}/${++jobs}`;
+    if (turn) ready.names = names.map((name) => name + suffix);
+    await ready[way]();
+  };
 });

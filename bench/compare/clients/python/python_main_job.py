@@ -1,7 +1,7 @@
 """python_main_job.py FENCELOCK ETCD. bench/compare/main_job.py describes it."""
 import os
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache, partial
 from importlib import import_module
@@ -38,19 +38,29 @@ def committing(connection: Any) -> Iterator[None]:
 class Worker:
     """Each way is a method."""
 
-    def __init__(self, database: str, port: int, names: list[str]) -> None:
-        self.database, self.names = database, names
+    def __init__(self, database: str, port: int, names: list[str], turn: str) -> None:
+        self.database, self.names, self.stems = database, names, names
+        self.turn, self.jobs = turn, 0
         self.connection = connect(database, port, names[0])
         self.cursor = self.connection.cursor()
         self.sql = {purpose: os.environ[f"{database}_{purpose}_{len(names)}"]
                     for purpose in ("read", "write", "advisory", "fence")}
 
+    @contextmanager
+    def after_job(self, way: str) -> Iterator[None]:
+        self.jobs += 1
+        if self.turn:
+            suffix = f"/{self.turn}/{self.jobs}"
+            self.names = [stem + suffix for stem in self.stems]
+        getattr(self, way)()
+        yield
+
     def transaction(self) -> Any:
         return self.connection.transaction() if self.database == "postgresql" else committing(self.connection)
 
     def work(self) -> None:
-        self.cursor.execute(self.sql["read"], self.names[:1])
-        self.cursor.execute(self.sql["write"], [self.cursor.fetchone()[0] + 1, self.names[0]])
+        self.cursor.execute(self.sql["read"], self.stems[:1])
+        self.cursor.execute(self.sql["write"], [self.cursor.fetchone()[0] + 1, self.stems[0]])
 
     def bare(self) -> None:
         with self.transaction():
@@ -95,15 +105,9 @@ class Worker:
             self.work()
 
 
-@contextmanager
-def after(job: Callable[[], None]) -> Iterator[None]:
-    job()
-    yield
-
-
 def new_guard(worker: str) -> Guard:
-    database, port, way, names = worker.split(":")
-    return partial(after, getattr(Worker(database, int(port), names.split(",")), way))
+    database, port, way, names, turn = worker.split(":")
+    return partial(Worker(database, int(port), names.split(","), turn).after_job, way)
 
 
 serve_threads(lambda: new_guard, None)

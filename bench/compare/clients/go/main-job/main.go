@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,12 +21,13 @@ var ctx = context.Background()
 
 type worker struct {
 	connection
+	account                                  string
 	names                                    []string
 	readSQL, writeSQL, advisorySQL, fenceSQL string
 }
 
 func (w *worker) work(tx transaction) {
-	tx.exec(w.writeSQL, tx.number(w.readSQL, w.names[0])+1, w.names[0])
+	tx.exec(w.writeSQL, tx.number(w.readSQL, w.account)+1, w.account)
 }
 
 // workAfter begins a transaction with `first`.
@@ -103,7 +105,7 @@ func main() {
 			connections[key] = connect(database, port)
 		}
 		sql := func(purpose string) string { return os.Getenv(fmt.Sprint(database, "_", purpose, "_", len(names))) }
-		w := &worker{connections[key], names, sql("read"), sql("write"), sql("advisory"), sql("fence")}
+		w := &worker{connections[key], names[0], slices.Clone(names), sql("read"), sql("write"), sql("advisory"), sql("fence")}
 		job := map[string]func(){
 			"bare":       func() { w.run(w.work) },
 			"advisory":   w.advisory,
@@ -112,7 +114,14 @@ func main() {
 			"background": func() { w.withLock(backgroundClient, w.fenced) },
 			"claim":      func() { w.withLock(client, w.claim) },
 		}[way]
+		turn, jobs := parts[4], 0
 		return func(func()) error {
+			if jobs++; turn != "" {
+				suffix := fmt.Sprint("/", turn, "/", jobs)
+				for i, name := range names {
+					w.names[i] = name + suffix
+				}
+			}
 			job()
 			return nil
 		}
