@@ -26,7 +26,6 @@ const (
 
 var (
 	mysqlCannotPrepare = []string{"Error 1295"}
-	mysqlCannotCall    = []string{"Error 1305", "Error 1370"}               // The procedure is missing, or not granted.
 	mysqlInterrupted   = []string{"Error 1317", "Error 1969", "Error 3024"} // A procedure cannot clean up after these.
 	// The kit's procedures raise these two errors.
 	mysqlOutside, mysqlEnded = []string{"Error 32008"}, []string{"Error 32010"}
@@ -40,7 +39,7 @@ func (f *fence) join(ctx context.Context) error {
 	case mysqlStore:
 		return f.joinMySQL(ctx, f.claims)
 	}
-	if err := f.sendEach(ctx, f.claims); err != nil {
+	if err := f.sendToSQLite(ctx, f.claims); err != nil {
 		return err
 	}
 	// For SQLite, test for an open transaction only after the claim, because the driver may begin it with that
@@ -57,15 +56,15 @@ func (f *fence) joinPostgresql(ctx context.Context, claims []fenceClaim) error {
 	probes := []string{postgresqlProbe}
 	if f.mayLeaveTransaction {
 		probes = []string{probe, releaseProbe}
-	} else if f.pgConn != nil && f.pgConn.TxStatus() == 'T' {
-		probes = nil // The server's last answer has reported an open transaction.
+	} else if f.isKnownOpen {
+		probes = nil
 	}
 	for _, statement := range probes {
 		if err := f.execute(ctx, statement); err != nil {
 			return outsideIf(err, f.store.ended)
 		}
 	}
-	return f.sendClaims(ctx, claims)
+	return f.sendToPostgresql(ctx, claims)
 }
 
 func (f *fence) joinMySQL(ctx context.Context, claims []fenceClaim) error {
@@ -74,15 +73,7 @@ func (f *fence) joinMySQL(ctx context.Context, claims []fenceClaim) error {
 			return err
 		}
 	}
-	if err := f.callMySQLKit(ctx, claims, "join"); !hasSQLCode(err, mysqlCannotCall) {
-		return outsideIf(err, mysqlOutside)
-	}
-	if !f.mayLeaveTransaction {
-		if err := f.requireMySQLTransaction(ctx); err != nil {
-			return err
-		}
-	}
-	return f.sendEach(ctx, claims)
+	return outsideIf(f.sendToMySQL(ctx, claims, "join"), mysqlOutside)
 }
 
 func (f *fence) requireMySQLTransaction(ctx context.Context) error {
@@ -90,10 +81,7 @@ func (f *fence) requireMySQLTransaction(ctx context.Context) error {
 	if err == nil {
 		err = f.execute(ctx, releaseProbe)
 	} else if hasSQLCode(err, mysqlCannotPrepare) {
-		if err = f.execute(ctx, "CALL fencelock_require_transaction()"); hasSQLCode(err, f.store.noKit) {
-			return f.noKit(err)
-		}
-		return outsideIf(err, mysqlOutside)
+		return nil // The kit's own test for a transaction remains.
 	}
 	return outsideIf(err, f.store.ended)
 }
@@ -105,46 +93,72 @@ func outsideIf(err error, codes []string) error {
 	return err
 }
 
-// beforeWork sends the claims of a transaction that has just begun, and marks it with a savepoint.
-func (f *fence) beforeWork(ctx context.Context) error {
-	if f.store == mysqlStore {
-		err := f.callMySQLKit(ctx, f.claims, "begun")
-		if f.isMarkedByKit = !hasSQLCode(err, mysqlCannotCall); f.isMarkedByKit {
-			return err
-		}
-	} else if f.pgConn != nil {
-		return f.await(ctx, f.claims, func() error {
-			return executeTogether(ctx, f.pgConn, postgresqlClaims(f.claims, f.limit()), mark)
-		})
+// beforeWork sends the claims of a transaction that has just begun. It marks the transaction with a savepoint, unless
+// the driver reports the transaction's status.
+func (f *fence) beforeWork(ctx context.Context) (err error) {
+	switch f.store {
+	case mysqlStore:
+		return f.sendToMySQL(ctx, f.claims, "begun") // The kit sets the savepoint.
+	case postgresqlStore:
+		err = f.sendToPostgresql(ctx, f.claims)
+	default:
+		err = f.sendToSQLite(ctx, f.claims)
 	}
-	if err := f.sendClaims(ctx, f.claims); err != nil {
+	if err != nil || f.status != nil {
 		return err
 	}
 	return f.execute(ctx, mark)
 }
 
-// afterWork fails if the work has ended the transaction early. It also checks the shared locks again, because the first
-// claim of a resource does not wait for readers.
+// afterWork fails if the work has ended the transaction early. Except in PostgreSQL, it also checks the shared locks
+// again, because the first claim of a resource does not wait for readers.
 func (f *fence) afterWork(ctx context.Context) error {
-	if f.isMarkedByKit && len(f.sharedClaims()) == 0 { // This needs no kit, so the work may have changed the database.
+	switch shared := f.sharedClaims(); {
+	case f.status != nil:
+		return f.requireOpen(ctx)
+	case f.store == mysqlStore && len(shared) == 0: // This needs no kit, so the work may have changed the database.
 		return endedIf(ctx, f.execute(ctx, "RELEASE SAVEPOINT fencelock_work"), f.store.ended)
-	} else if f.isMarkedByKit {
-		return endedIf(ctx, f.callMySQLKit(ctx, f.sharedClaims(), "last"), mysqlEnded)
-	} else if err := endedIf(ctx, f.execute(ctx, releaseMark), f.store.ended); err != nil {
-		return err
+	case f.store == mysqlStore:
+		return endedIf(ctx, f.sendToMySQL(ctx, shared, "last"), mysqlEnded)
+	default:
+		if err := endedIf(ctx, f.execute(ctx, releaseMark), f.store.ended); err != nil || f.store == postgresqlStore {
+			return err
+		}
+		return f.sendToSQLite(ctx, shared)
 	}
-	return f.sendClaims(ctx, f.sharedClaims())
+}
+
+// requireOpen fails unless PostgreSQL's last answer has reported a healthy transaction. It cannot tell whether the work
+// has sent COMMIT and then BEGIN.
+func (f *fence) requireOpen(ctx context.Context) error {
+	switch status := f.status(); {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case status == statusOpen:
+		return nil
+	case status == statusUnknown: // The connection is closed. This gets the driver's error, and cannot commit.
+		return endedIf(ctx, f.execute(ctx, releaseMark), f.store.ended)
+	}
+	return endedEarly(nil)
 }
 
 func endedIf(ctx context.Context, err error, codes []string) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(err, sql.ErrTxDone) || hasMessage(err, pgxTxClosed) || hasSQLCode(err, codes):
-		return fenceError("TRANSACTION_ENDED", "the fenced transaction ended early, because your code committed, rolled "+
-			"back or ignored a database error: later statements were not protected", err)
+	case isClosedTransaction(err) || hasSQLCode(err, codes):
+		return endedEarly(err)
 	}
 	return err
+}
+
+func isClosedTransaction(err error) bool {
+	return errors.Is(err, sql.ErrTxDone) || hasMessage(err, pgxTxClosed)
+}
+
+func endedEarly(driver error) error {
+	return fenceError("TRANSACTION_ENDED", "the fenced transaction ended early, because your code committed, rolled "+
+		"back or ignored a database error: later statements were not protected", driver)
 }
 
 func (f *fence) sharedClaims() (shared []fenceClaim) {
@@ -168,16 +182,14 @@ func (f *fence) limit() time.Duration {
 	return Forever
 }
 
-// sendClaims sends the claims without MySQL's fencelock_claim_all().
-func (f *fence) sendClaims(ctx context.Context, claims []fenceClaim) error {
-	if f.store == postgresqlStore && len(claims) > 0 {
-		return f.send(ctx, claims, postgresqlClaims(claims, f.limit()))
+func (f *fence) sendToPostgresql(ctx context.Context, claims []fenceClaim) error {
+	if f.binds {
+		return f.send(ctx, claims, postgresqlBoundClaims, postgresqlValues(claims, f.limit())...)
 	}
-	return f.sendEach(ctx, claims)
+	return f.send(ctx, claims, postgresqlClaims(claims, f.limit()))
 }
 
-// callMySQLKit makes all claims in one call. After an error of mysqlCannotCall, it has done nothing.
-func (f *fence) callMySQLKit(ctx context.Context, claims []fenceClaim, step string) error {
+func (f *fence) sendToMySQL(ctx context.Context, claims []fenceClaim, step string) error {
 	statement, err := mysqlClaims(claims, f.limit(), step)
 	if err == nil {
 		err = f.send(ctx, claims, statement)
@@ -188,41 +200,17 @@ func (f *fence) callMySQLKit(ctx context.Context, claims []fenceClaim, step stri
 	return err
 }
 
-// sendEach sends a statement for each claim: to SQLite, or to a MySQL whose fencelock_claim_all() cannot be called.
-func (f *fence) sendEach(ctx context.Context, claims []fenceClaim) (err error) {
-	if f.store == sqliteStore {
-		// Send exclusive claims first: once a transaction has read, SQLite no longer lets it wait for the write lock.
-		sort.SliceStable(claims, func(i, j int) bool { return !claims[i].isShared && claims[j].isShared })
-	} else if f.limit() != Forever && len(claims) > 0 {
-		if err := f.execute(ctx, fmt.Sprintf(mysqlLimit, limitIn(time.Second, f.limit()))); err != nil {
-			return err
-		}
-		defer func() {
-			if later := f.execute(ctx, mysqlRestoreLimit); err == nil {
-				err = later
-			}
-		}()
-	}
+func (f *fence) sendToSQLite(ctx context.Context, claims []fenceClaim) (err error) {
+	// Send exclusive claims first: once a transaction has read, SQLite no longer lets it wait for the write lock.
+	sort.SliceStable(claims, func(i, j int) bool { return !claims[i].isShared && claims[j].isShared })
 	for i := 0; i < len(claims) && err == nil; i++ {
-		if f.store == sqliteStore {
-			err = f.send(ctx, claims[i:i+1], sqliteClaim(claims[i]))
-		} else {
-			err = f.send(ctx, claims[i:i+1], mysqlClaim(claims[i], f.isJoined))
-		}
+		err = f.send(ctx, claims[i:i+1], sqliteClaim(claims[i]))
 	}
 	return err
 }
 
-// send runs a statement that makes the claims.
-func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string) error {
-	return f.await(ctx, claims, func() error { return f.execute(ctx, statement) })
-}
-
-// await calls a function that makes the claims. It logs a long wait, and translates the database's error.
-func (f *fence) await(ctx context.Context, claims []fenceClaim, run func() error) error {
-	if len(claims) == 0 {
-		return run()
-	}
+// send runs a statement that makes the claims. It logs a long wait, and translates the database's error.
+func (f *fence) send(ctx context.Context, claims []fenceClaim, statement string, values ...any) error {
 	isLimited := f.limit() != Forever
 	if !isLimited {
 		defer time.AfterFunc(f.patience, func() {
@@ -230,12 +218,14 @@ func (f *fence) await(ctx context.Context, claims []fenceClaim, run func() error
 				describeClaims(claims), f.patience, blocker, f.store.remedy)
 		}).Stop()
 	}
-	err := run()
+	err := f.execute(ctx, statement, values...)
 	switch {
 	case hasSQLCode(err, f.store.stale):
 		return f.staleError(ctx, failedClaim(f.store, claims, err), err)
 	case hasSQLCode(err, f.store.noKit):
 		return f.noKit(err)
+	case f.store == postgresqlStore && hasSQLCode(err, f.store.ended): // An earlier statement has failed.
+		return fenceError("NO_TRANSACTION", outside, err)
 	case isLimited && hasSQLCode(err, f.store.blocked):
 		return fenceError("BLOCKED", fmt.Sprintf("%s: the claim timed out because %s. Retry your transaction. %s",
 			failedClaim(f.store, claims, err).resource, blocker, f.store.remedy), err)

@@ -37,7 +37,7 @@ var (
 	mysqlStore = &fenceStore{
 		name:    MySQL,
 		stale:   []string{"Error 32001"},
-		noKit:   []string{"Error 1305", "Error 32011"},
+		noKit:   []string{"Error 1305", "Error 1370", "Error 32011"}, // 1370: the procedure is not granted
 		ended:   []string{"Error 1305"},
 		blocked: []string{"Error 1205"},
 		remedy:  "Set idle_transaction_timeout (MySQL: wait_timeout) on the application's connections, so that the server ends a paused transaction",
@@ -55,8 +55,8 @@ var (
 
 // knownDrivers has the stores of the usual drivers, by the path of their package.
 var knownDrivers = map[string]*fenceStore{
-	"github.com/lib/pq":              postgresqlStore,
-	"github.com/jackc/pgx/v5/stdlib": postgresqlStore,
+	pqPackage:                        postgresqlStore,
+	pgxDriverPackage:                 postgresqlStore,
 	"github.com/go-sql-driver/mysql": mysqlStore,
 }
 

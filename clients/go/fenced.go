@@ -95,6 +95,7 @@ func refuseNested(ctx context.Context, db any) error {
 // It begins the transaction, records the token in the database, calls work, and commits. (A shared lock's token is
 // checked, but not recorded.) If the token is stale, Fenced returns a *LockLost without calling work. If work returns
 // an error or panics, the transaction is rolled back. Only statements that use the given *sql.Tx are protected.
+// The work must not send COMMIT or ROLLBACK: in PostgreSQL, Fenced does not notice that if a BEGIN follows.
 func Fenced(ctx context.Context, db *sql.DB, lock Grant, work func(context.Context, *sql.Tx) error,
 	options ...FenceOption) error {
 	if db == nil {
@@ -122,6 +123,8 @@ func (f *fence) transact(ctx context.Context, db *sql.DB, work func(context.Cont
 	err = f.useSQL(ctx, tx.Tx)
 	if err == nil && f.store == mysqlStore {
 		err = tx.suspendAutocommit(ctx)
+	} else if f.store == postgresqlStore && statusOfSQL(tx.conn) == statusOpen {
+		f.status = func() byte { return statusOfSQL(tx.conn) }
 	}
 	if err == nil {
 		err = f.beforeWork(ctx)
@@ -151,6 +154,8 @@ func (f *fence) checkAndCommit(ctx context.Context, commit func() error) error {
 	err := commit()
 	if err == nil {
 		f.note(hasCommitted)
+	} else if isClosedTransaction(err) { // Only the driver knows that the work has called Commit or Rollback.
+		return endedIf(ctx, err, nil)
 	}
 	return err
 }

@@ -74,10 +74,7 @@ func FencedPgx[Tx PgxTx](ctx context.Context, db PgxDB[Tx], lock Grant, work fun
 }
 
 func (f *fence) usePgx(ctx context.Context, tx PgxTx) error {
-	f.execute, f.store = pgxExecutor(tx), postgresqlStore
-	if conn := pgConnOf(tx); conn != nil && !isTraced(tx) {
-		f.pgConn = conn
-	}
+	f.usePgxTransaction(tx)
 	switch level := f.transaction.Isolation; {
 	case f.execute == nil:
 		return invalidArgument("db", fmt.Sprintf("db began a transaction of type %T, which lacks pgx.Tx's Exec method", tx))
@@ -104,10 +101,8 @@ func hasPgxTransaction(db any) bool {
 	if _, ok := db.(PgxTx); ok {
 		return true
 	}
-	db = resultOr(reflect.ValueOf(db).MethodByName("Conn"), db)
-	db = resultOr(reflect.ValueOf(db).MethodByName("PgConn"), db)
-	connection, ok := db.(pgConn)
-	return ok && !connection.IsClosed() && connection.TxStatus() != 'I'
+	status := statusOfPgx(pgConnUnder(db))
+	return status != statusUnknown && status != statusIdle
 }
 
 // resultOr calls a method without parameters, and returns its result. It returns `otherwise` if there is no such

@@ -159,7 +159,7 @@ class FencedCases(Steps):
         self.database.claim(self.name, self.token + 1000)
         self.expect_loss("not_committed", "fenced", "a", "")
         self.enter("b")
-        for statement in "ROLLBACK", "BEGIN", "INSERT INTO payment VALUES (1)":
+        for statement in "ROLLBACK", *["BEGIN", "INSERT INTO payment VALUES (1)"] * self.notices_a_new_transaction():
             self.expect("ok|fence TRANSACTION_ENDED", "sql", statement)
         self.expect("fence TRANSACTION_ENDED", "return")
         self.enter("b")

@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 
+import plans
 from rig import wait_for
 from databases import connect_to_postgresql
 
@@ -11,7 +12,7 @@ ENDED = "fence TRANSACTION_ENDED"
 
 
 class Steps:
-    """play.py adds `player`, `driver`, `database` and `cluster`."""
+    """play.py adds `language`, `player`, `driver`, `database` and `cluster`."""
 
     def setUp(self):
         self.database.reset()
@@ -47,6 +48,9 @@ class Steps:
             return answer
         self.insert(amount)
         return self.player.ask("return")
+
+    def notices_a_new_transaction(self) -> bool:
+        return plans.notices_a_new_transaction(self.language, self.database.name)
 
     def assert_payments(self, *amounts):
         self.assertEqual(self.database.payments(), list(amounts))
@@ -249,7 +253,8 @@ class Cases:
         self.expect(ENDED if is_committed else "ok", "return")
 
     def test_a_transaction_that_sql_has_ended_is_reported(self):
-        for statements in ["COMMIT"], ["ROLLBACK"], ["COMMIT", "BEGIN", "INSERT INTO payment VALUES (1)"]:
+        begun_again = [["COMMIT", "BEGIN", "INSERT INTO payment VALUES (1)"]] * self.notices_a_new_transaction()
+        for statements in ["COMMIT"], ["ROLLBACK"], *begun_again:
             self.enter()
             for statement in statements:
                 self.expect(f"ok|{ENDED}", "sql", statement)
@@ -356,9 +361,9 @@ class MysqlCases:
 
     def test_a_call_during_a_load_of_the_kit_leaves_no_transaction_open(self):
         with self.database.connection.cursor() as cursor:
-            cursor.execute("SHOW CREATE PROCEDURE fencelock_claim_row")
+            cursor.execute("SHOW CREATE PROCEDURE fencelock_take_rows")
             definition = cursor.fetchone()[2]
-            cursor.execute("DROP PROCEDURE fencelock_claim_row")
+            cursor.execute("DROP PROCEDURE fencelock_take_rows")
             try:
                 self.expect("fence NO_KIT", "fenced", "a", "")
             finally:

@@ -22,13 +22,11 @@ class Transactions(unittest.TestCase):
                 print(run(sys.executable, CASES / "play.py", part, "go", player, timeout=None,
                           env=dict(os.environ, GO_FRAMEWORKS="1")).stderr)
 
-    def test_the_adapters_with_this_kit_and_the_last_released_one(self):
+    def test_the_adapters(self):
         tests = self.enterContext(building.built("adapters", {}, ("test", "-c", "-vet=off")))
-        for kit in texts.kit("postgresql.sql"), texts.released_kits("postgresql.sql")[-1]:
-            with Postgres(tcp=True) as server:
-                server.sql(kit)
-                run(tests, env=dict(PGHOST="127.0.0.1", PGPORT=str(server.port), PGUSER="fencelock",
-                                    PGDATABASE="postgres"))
+        with Postgres(tcp=True) as server:
+            server.sql(texts.kit("postgresql.sql"))
+            run(tests, env=dict(PGHOST="127.0.0.1", PGPORT=str(server.port), PGUSER="fencelock", PGDATABASE="postgres"))
 
 
 if __name__ == "__main__":

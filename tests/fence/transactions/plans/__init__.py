@@ -5,6 +5,7 @@
     CLAIMING    for claims: the driver, its stores, and the examples that it plays on PostgreSQL
     PLAIN       for the claims that `make test-extra` plays: the driver and its stores
     ROUND_TRIPS for each driver and store: the round trips that a fenced call and a claim add. None: no such call
+    MISSES_A_NEW_TRANSACTION  optional: the stores in which a fenced call does not notice COMMIT and then BEGIN
     EXAMPLES    optional: the code that those numbers refer to, in place of all examples of the page
 """
 import importlib
@@ -17,6 +18,10 @@ ALL = PG + MY + LITE
 
 def of(language):
     return importlib.import_module(f"{__name__}.{language}")
+
+
+def notices_a_new_transaction(language: str, store: str) -> bool:
+    return store not in getattr(of(language), "MISSES_A_NEW_TRANSACTION", ())
 
 
 def examples(language):

@@ -117,7 +117,7 @@ func TestATracerSeesTheClaim(t *testing.T) {
 	traced := must(pgxpool.NewWithConfig(ctx, config))
 	defer traced.Close()
 	expect(t, "", fencelock.FencedPgx(ctx, traced, grant{t, 1}, noWork))
-	if !strings.Contains(trace.String(), "fencelock.claim(") {
+	if !strings.Contains(trace.String(), "fencelock.claim_all(") {
 		t.Error(trace.String())
 	}
 }
