@@ -40,7 +40,7 @@ def claim(execute: Session | Connection | AlchemyConnection | Callable[[LiteralS
 
     It records the lock's token in the database, or raises LockLost if a later holder has already recorded a higher
     token. Call it before the first read, because earlier reads may be outdated, and do not read from a read replica.
-    Roll back after any exception.
+    Roll back after any exception. On MySQL, claim first and once, with a list of all locks, or use READ COMMITTED.
 
     execute  The Django, SQLAlchemy, psycopg 2 or 3, PyMySQL or sqlite3 connection that has the transaction, or a
              SQLAlchemy session. For other drivers, pass a function that runs one SQL statement, such as

@@ -8,7 +8,7 @@ the claim is still sent, with a brief timeout, and is refused only if it is bloc
 """
 from __future__ import annotations
 
-import sys
+import asyncio
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from ._context import WorkVariable
+from ._waiting import running_loop
 
 if TYPE_CHECKING:
     from ._fence import Fence
@@ -36,19 +37,20 @@ _blocks: WorkVariable[tuple[_Block, ...]] = WorkVariable("enclosing_claims", def
 
 def open_blocks() -> tuple[_Block, ...]:
     # Skip blocks that have ended: a task can outlive the blocks whose context it inherited.
-    return tuple(block for block in _blocks.get() if block.runner)
+    return tuple([block for block in _blocks.get() if block.runner])
 
 
 @contextmanager
 def enclosing(fence: Fence, database: object) -> Iterator[None]:
     """Records `fence` as an enclosing block. Use it around a transaction that only the current thread or task can end.
     """
-    block = _Block(fence, database, _runner())
+    block, outer = _Block(fence, database, _runner()), open_blocks()
     try:
-        with _blocks.set_to((*open_blocks(), block)):
-            yield
+        _blocks.set((*outer, block))
+        yield
     finally:
         block.runner = None
+        _blocks.set(outer)
 
 
 def conflict_of(fence: Fence) -> Claim | None:
@@ -70,10 +72,7 @@ def _runner() -> object:
     Only a claim by the block's own task or thread stops the block. Any other can wait, even if it has inherited the
     block's context.
     """
-    if asyncio := sys.modules.get("asyncio"):
-        with suppress(RuntimeError):  # no event loop is running
-            return asyncio.current_task() or threading.current_thread()
-    return threading.current_thread()
+    return (asyncio.current_task() if running_loop() else None) or threading.current_thread()
 
 
 def _compete(inner: Fence, outer: Fence) -> bool:

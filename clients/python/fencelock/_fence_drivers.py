@@ -48,10 +48,9 @@ class _Psycopg2Transaction:
 @contextmanager
 def pymysql_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
     transaction = _PyMySQLTransaction(connection)
-    start = MysqlStart(must_be_idle=True, check=transaction.require_idle)
     with _committing(transaction, transaction.restore), ExitStack() as stack:
         try:
-            stack.enter_context(fence.around_work(MYSQL, connection.cursor().execute, start))
+            stack.enter_context(fence.around_work(MYSQL, connection.cursor().execute, MysqlStart(must_be_idle=True)))
         except FenceError as error:
             transaction.is_foreign |= MYSQL.reports(error, MYSQL_ALREADY_OPEN)
             raise
@@ -68,11 +67,11 @@ class _PyMySQLTransaction:
         self._connection, self.Error, self.close = connection, connection.Error, connection.close
         self.is_foreign = False  # Whether the application already had a transaction, which must stay open.
         if connection.server_status & _SERVER_STATUS_IN_TRANS:
-            self.require_idle()
+            self._require_idle()
         self._had_autocommit = connection.get_autocommit()
         connection.autocommit(False)
 
-    def require_idle(self) -> None:
+    def _require_idle(self) -> None:
         self._connection.query("DO 0")  # Refresh server_status, which PyMySQL does not update after a SELECT.
         if self._connection.server_status & _SERVER_STATUS_IN_TRANS:
             self.is_foreign = True

@@ -12,12 +12,12 @@ COMMIT.
 psycopg must not prepare the fence's statements, because behind a connection pooler the next transaction may run in a
 different server session.
 """
+import select
+import sys
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
-from importlib import import_module
 from operator import attrgetter
-from selectors import EVENT_READ, DefaultSelector
 from typing import Any
 
 from ._fence import Fence, run_blocking
@@ -46,34 +46,13 @@ async def psycopg_execute_async(connection: Any, sql: str) -> None:
 
 @contextmanager
 def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
-    def begin(claims: str) -> None:
-        transaction._get_enter_commands = lambda: ()
-        block.enter_context(transaction)
-        _send_together(connection, connection._get_tx_start_command(), claims.encode())
-
-    def commit(check: str) -> None:
-        transaction._get_commit_commands = lambda: ()
-        with _deferring_error_of_commit(connection, errors):
-            block.close()
-            _send_together(connection, check.encode(), b"COMMIT")
-
-    execute: Callable[[str], None] = partial(psycopg_execute, connection)
-    errors: list[BaseException] = []
     require_idle(connection)
-    pipelines = _can_use_pipelines(connection)
-    transaction = import_module("psycopg").Transaction(connection)
     try:
-        with ExitStack() as block:  # Inside its transaction block, psycopg forbids commit().
-            if pipelines and connection.autocommit:
-                run_blocking(fence.begin_postgresql, begin)
-            else:
-                block.enter_context(transaction if pipelines else connection.transaction())
-                run_blocking(partial(fence.before_work, POSTGRESQL), execute)
-            yield connection
-            pipelines = pipelines and _can_send_with_commit(connection)
-            run_blocking(partial(fence.after_work, POSTGRESQL), commit if pipelines else execute)
-            if errors:
-                raise errors.pop()
+        if _can_use_pipelines(connection):
+            yield from _pipelined_transaction(connection, fence)
+        else:  # Inside its transaction block, psycopg forbids commit().
+            with connection.transaction(), fence.around_work(POSTGRESQL, partial(psycopg_execute, connection)):
+                yield connection
     except BaseException:
         try:
             if connection.info.transaction_status == PQTRANS_INERROR:  # A failed check has skipped the COMMIT.
@@ -85,6 +64,41 @@ def psycopg_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
             if is_busy(connection):
                 connection.close()
         raise
+
+
+def _pipelined_transaction(connection: Any, fence: Fence) -> Iterator[Any]:
+    def begin(claims: str) -> None:
+        _send_together(connection, connection._get_tx_start_command(), claims.encode())
+
+    def commit(check: str) -> None:
+        try:
+            _send_together(connection, check.encode(), b"COMMIT")
+        except BaseException as error:
+            if connection.info.transaction_status == PQTRANS_INERROR:  # Only the check leaves the transaction aborted.
+                raise
+            # This may be the COMMIT's error, so the fence must not translate it, or say that nothing was committed.
+            errors.append(error)
+
+    execute: Callable[[str], None] = partial(psycopg_execute, connection)
+    errors: list[BaseException] = []
+    transaction = sys.modules["psycopg"].Transaction(connection)
+    if connection.autocommit:
+        transaction._get_enter_commands = lambda: ()
+    commits_with_check = False
+    with transaction:  # It forbids commit(), and swallows the work's psycopg.Rollback.
+        if connection.autocommit:
+            run_blocking(fence.begin_postgresql, begin)
+        else:
+            run_blocking(partial(fence.before_work, POSTGRESQL), execute)
+        yield connection
+        if commits_with_check := _can_send_with_commit(connection):
+            transaction._get_commit_commands = lambda: ()
+        else:
+            run_blocking(partial(fence.after_work, POSTGRESQL), execute)
+    if commits_with_check:
+        run_blocking(partial(fence.after_work, POSTGRESQL), commit)
+    if errors:
+        raise errors.pop()
 
 
 @asynccontextmanager
@@ -103,7 +117,7 @@ async def psycopg_async_transaction(connection: Any, fence: Fence) -> AsyncItera
 
 
 def _can_use_pipelines(connection: Any) -> bool:
-    psycopg = import_module("psycopg")
+    psycopg = sys.modules["psycopg"]
     try:
         # Tracing replaces the cursor's execute(), and would miss the statements of a pipeline.
         is_traced = connection.cursor_factory.execute is not psycopg.Cursor.execute
@@ -115,7 +129,7 @@ def _can_use_pipelines(connection: Any) -> bool:
 
 def _send_together(connection: Any, *statements: bytes) -> None:
     """Sends the statements in one write, waits for all answers, and raises the first error."""
-    psycopg, pgconn = import_module("psycopg"), connection.pgconn
+    psycopg, pgconn = sys.modules["psycopg"], connection.pgconn
     errors: list[Exception] = []
 
     # At Ctrl-C, wait() cancels the running statement and finishes this generator, so the connection stays usable.
@@ -149,21 +163,11 @@ def _can_send_with_commit(connection: Any) -> bool:
     """Unread input may be the server's reason for ending the session, such as a timeout. A pipeline would lose it, and
     the outcome would count as unknown.
     """
-    if connection.info.transaction_status != PQTRANS_INTRANS or is_in_pipeline(connection):
+    pgconn = connection.pgconn
+    if pgconn.transaction_status != PQTRANS_INTRANS or is_in_pipeline(connection):
         return False
-    with DefaultSelector() as selector:
-        selector.register(connection.fileno(), EVENT_READ)
-        return not selector.select(0)
-
-
-@contextmanager
-def _deferring_error_of_commit(connection: Any, errors: list[BaseException]) -> Iterator[None]:
-    """Raises only the check's error, which leaves the transaction aborted. Any other error may be the COMMIT's. It goes
-    into `errors`, so that the fence neither translates it nor reports that nothing was committed.
-    """
-    try:
-        yield
-    except BaseException as error:
-        if connection.info.transaction_status == PQTRANS_INERROR:
-            raise
-        errors.append(error)
+    if sys.platform == "win32":
+        return not select.select([pgconn.socket], [], [], 0)[0]
+    poll = select.poll()  # A selector would make four system calls, and give up the GIL for each.
+    poll.register(pgconn.socket, select.POLLIN)
+    return not poll.poll(0)

@@ -12,7 +12,6 @@ from ._fence_stores import MYSQL, MYSQL_OUTSIDE, POSTGRESQL, SQLITE, Store, stor
 from ._pool_use import expecting_use
 from ._session_claims import SessionClaims
 
-_ER_CANT_CHANGE_TX_CHARACTERISTICS = "1568"
 # With these values of join_transaction_mode, the program has said that it ends the connection's transaction itself.
 _JOINING_MODES = "create_savepoint", "rollback_only"
 
@@ -203,15 +202,9 @@ def _around_work(connection: Any, transaction: Any, fence: Fence, may_have_read:
     store = store_named(connection.dialect.name)
     fence.connection = connection
 
-    def check_mysql() -> None:
-        if connection.exec_driver_sql("SELECT @@autocommit").scalar():
-            raise _autocommit_is_on()
-        if not may_have_read:
-            _require_no_snapshot(connection)
-
     if store is not MYSQL:
         _begin_in_database(connection, store)
-    start = MysqlStart(must_be_idle=not may_have_read, may_have_read=may_have_read, check=check_mysql)
+    start = MysqlStart(must_be_idle=not may_have_read, may_have_read=may_have_read)
     with ExitStack() as stack:
         with replacing(MYSQL, MYSQL_OUTSIDE if store is MYSQL else (), _autocommit_is_on):
             stack.enter_context(fence.around_work(store, partial(alchemy_execute, connection), start))
@@ -235,12 +228,3 @@ def _begin_in_database(connection: Any, store: Store) -> None:
         raise _autocommit_is_on()
     if store is SQLITE and not pooled.driver_connection.in_transaction:
         connection.exec_driver_sql("BEGIN")
-
-
-def _require_no_snapshot(connection: Any) -> None:
-    """Raises FenceError if MySQL already has a transaction open on the connection.
-
-    After a SELECT without begin(), SQLAlchemy 1.4 reports no transaction, but MySQL keeps the snapshot of that SELECT.
-    """
-    with replacing(MYSQL, (_ER_CANT_CHANGE_TX_CHARACTERISTICS,), in_transaction):
-        connection.exec_driver_sql(f"SET TRANSACTION ISOLATION LEVEL {connection.get_isolation_level()}")

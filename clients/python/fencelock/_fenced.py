@@ -1,6 +1,7 @@
 """fenced(), which chooses how to run the transaction from the type of the driver's object. It imports no driver."""
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AsyncExitStack, ExitStack, contextmanager
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from functools import lru_cache
 from typing import Any
 
 from . import _fence_drivers as drivers
@@ -69,24 +70,22 @@ class fenced:
         self._unused, self._is_open = Unused(lock, "fenced() protects nothing without `with`"), False
 
     def __enter__(self) -> Any:
-        with ExitStack() as stack:
-            begin = self._choose(_SYNC, instead="async with")
-            entered = stack.enter_context(begin(self._database, stack.enter_context(self._open())))
-            self._stack = stack.pop_all()
+        block = self._run(self._choose(_SYNC, instead="async with"))
+        entered = block.__enter__()
+        self._block = block
         return entered
 
     def __exit__(self, *failure: Any) -> bool | None:
-        return self._stack.__exit__(*failure)
+        return self._block.__exit__(*failure)
 
     async def __aenter__(self) -> Any:
-        async with AsyncExitStack() as stack:
-            begin = self._choose(_ASYNC, instead="with")
-            entered = await stack.enter_async_context(begin(self._database, stack.enter_context(self._open())))
-            self._async_stack = stack.pop_all()
+        block = self._run_async(self._choose(_ASYNC, instead="with"))
+        entered = await block.__aenter__()
+        self._async_block = block
         return entered
 
     async def __aexit__(self, *failure: Any) -> bool | None:
-        return await self._async_stack.__aexit__(*failure)
+        return await self._async_block.__aexit__(*failure)
 
     def _choose(self, transactions: dict[str, Begin], instead: str) -> Begin:
         self._unused.dismiss()
@@ -95,26 +94,44 @@ class fenced:
         return transactions[self._kind]
 
     @contextmanager
-    def _open(self) -> Iterator[Fence]:
+    def _run(self, begin: Begin) -> Iterator[Any]:
+        fence = self._open()
+        try:
+            with fence.recording(), enclosing(fence, self._database), begin(self._database, fence) as entered:
+                yield entered
+        finally:
+            self._is_open = False
+
+    @asynccontextmanager
+    async def _run_async(self, begin: Begin) -> AsyncIterator[Any]:
+        fence = self._open()
+        try:
+            with fence.recording(), enclosing(fence, self._database):
+                async with begin(self._database, fence) as entered:
+                    yield entered
+        finally:
+            self._is_open = False
+
+    def _open(self) -> Fence:
         outer = open_blocks()
         # Refuse nested blocks. A pool would give the inner block another connection, whose claim would wait forever
         # for the outer block.
         is_nested = any(block.database is self._database for block in outer)
         if self._is_open or is_nested and _SYNC.get(self._kind) is not django_transaction:
             raise in_transaction()
-        self._is_open = True
-        try:
-            fence = Fence(self._lock, self._resource, self._wait, len(outer))
-            fence.connection = self._database
-            with fence.recording(), enclosing(fence, self._database):
-                yield fence
-        finally:
-            self._is_open = False
+        fence = Fence(self._lock, self._resource, self._wait, len(outer))
+        fence.connection, self._is_open = self._database, True
+        return fence
 
 
-def kinds_of(given: object) -> list[str]:
+def kinds_of(given: object) -> tuple[str, ...]:
     """Returns "package.Class" for the object's class and for each of its base classes."""
-    return [f"{base.__module__.partition('.')[0]}.{base.__name__}" for base in given.__class__.__mro__]
+    return _kinds_of_bases(given.__class__.__mro__)
+
+
+@lru_cache
+def _kinds_of_bases(bases: tuple[type, ...]) -> tuple[str, ...]:
+    return tuple(f"{base.__module__.partition('.')[0]}.{base.__name__}" for base in bases)
 
 
 def _kind_of(database: object) -> str:

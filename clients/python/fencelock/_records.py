@@ -1,12 +1,11 @@
 """Shared code for the fences that store the token in the protected record: an S3 object, a MongoDB document or a
 DynamoDB item.
 """
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
 from typing import Any
 
 from . import _fence
-from ._errors import FenceError, InvalidArgument, LockLost
+from ._errors import FenceError, InvalidArgument
 from ._fence import Grant, claims_of, holds_of
 from ._fence_sending import Claim
 from ._work_record import with_enclosing
@@ -35,15 +34,8 @@ def writer_claims(lock: Grant, resource: str | None) -> list[Claim]:
     return claims
 
 
-@contextmanager
-def reporting(lock: Grant) -> Iterator[None]:
-    """Makes a refusal by the store cover the earlier work under `lock`."""
-    try:
-        yield
-    except LockLost as lost:
-        for hold in holds_of(lock):
-            hold.record.note_failure(lost)
-        raise
+def reporting(lock: Grant) -> _fence.reporting:
+    return _fence.reporting(holds_of(lock))
 
 
 def note_write(lock: Grant) -> None:

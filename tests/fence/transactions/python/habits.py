@@ -317,13 +317,17 @@ async def a_claim_notices_a_commit_that_sqlalchemy_has_missed(driver, _, lock):
 
 
 @habit("pymysql(-autocommit)?")
-def a_user_with_only_the_earlier_grants_is_fenced(_, database, lock):
-    database.query("CREATE USER IF NOT EXISTS earlier@localhost")
-    for how in "claim", "check_shared", "join":
-        database.query(f"GRANT EXECUTE ON PROCEDURE fencelock_{how} TO earlier@localhost")
+def a_user_needs_the_grant_of_only_one_procedure(_, database, lock):
+    database.query("DROP USER IF EXISTS limited@localhost")
+    database.query("CREATE USER limited@localhost")
+    database.query("GRANT EXECUTE ON PROCEDURE fencelock_claim_all TO limited@localhost")
     stale = stale_grant(database)
-    with pymysql.connect(host=database.host, port=database.port, user="earlier", database="payouts",
+    with pymysql.connect(host=database.host, port=database.port, user="limited", database="payouts",
                          autocommit=database.get_autocommit()) as limited:
+        with refused("NO_KIT", "grant .* on fencelock_claim_locks"), fenced(limited, lock):
+            expect.fail("the work runs")
+        database.query("GRANT EXECUTE ON PROCEDURE fencelock_claim_locks TO limited@localhost")
+        database.query("REVOKE EXECUTE ON PROCEDURE fencelock_claim_all FROM limited@localhost")
         with fenced(limited, lock):
             fencelock.claim(limited, lock)
         with expect.assertRaises(LockLost), fenced(limited, stale):

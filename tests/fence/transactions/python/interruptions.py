@@ -5,6 +5,7 @@ import threading
 import types
 from unittest import mock
 
+import django.db
 import drivers
 import psycopg
 from drivers import finish
@@ -153,6 +154,40 @@ def after_a_claim_the_framework_reconnects_only_for_the_next_attempt(driver, dat
             driver.transact(lambda: attempt(then))
         expect.assertTrue(then == "write twice" or is_retryable(caught.exception), (then, caught.exception))
         expect_recovery_without_payment(driver, lock)
+
+
+@habit("django|sqlalchemy-(session|engine)")
+def a_batch_that_skips_a_refused_item_keeps_its_earlier_items_or_fails(driver, database, _lock):
+    def batch(handle, savepoint):
+        with savepoint():
+            driver.execute(handle, INSERT)
+        number(driver, handle, "SELECT count(*) FROM payment")
+        with fenced(other, types.SimpleNamespace(name="item", token=1)):
+            pass
+        with expect.assertRaises(Exception) as caught, savepoint():
+            fencelock.claim(handle, types.SimpleNamespace(name="item", token=2))
+        expect.assertTrue(is_retryable(caught.exception), caught.exception)
+
+    if driver.where[0] != "mysql":
+        return
+    with contextlib.closing(drivers.connect("pymysql-autocommit", *driver.where)) as other:
+        if driver.name == "django":
+            database.close()
+            database.settings_dict["OPTIONS"]["isolation_level"] = "repeatable read"
+        is_mariadb = "MariaDB" in other.database.get_server_info()
+        refusal = "READ ONLY" if driver.name == "sqlalchemy-session" else "whole transaction"  # A session claims again.
+        with expect.assertRaisesRegex(Exception, refusal) if is_mariadb else contextlib.nullcontext():
+            if driver.name == "django":
+                with django.db.transaction.atomic():
+                    batch(database, django.db.transaction.atomic)
+            else:
+                with database.begin() as begun:
+                    handle = begun if driver.name == "sqlalchemy-engine" else database
+                    batch(handle, handle.begin_nested)
+        expect.assertEqual(other.database.query("DELETE FROM payment WHERE amount = 77"), int(not is_mariadb))
+    if driver.name == "django":
+        database.close()
+        del database.settings_dict["OPTIONS"]["isolation_level"]
 
 
 @habit(".*")
