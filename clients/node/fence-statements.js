@@ -6,38 +6,29 @@
 const { MYSQL, SLOT_SEPARATOR, hex, mysqlHex, sqliteLiteral, withCauses } = require("./fence-stores");
 /** @import { BoundStatement, Claim, Store } from "./fence-stores" */
 
-const BOUND_CLAIMS_MAX = 10000; // A claim has two parameters, and PostgreSQL's drivers accept at least 32,767.
 const NAMED_MAX = 3;
-// Makes the kit name the resource in the error for a lock timeout.
-const NAME_THE_BLOCKED = "set_config('fencelock.several', 'on', true)";
 const MYSQL_RESTORE_LIMIT = "SET innodb_lock_wait_timeout = @fencelock_wait";
-const RESTORE_LIMIT = "set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)";
 
 /**
- * PostgreSQL evaluates the elements of an array in order, so the claims keep their order, and the limit applies to all.
+ * Returns the call of fencelock.claim_all(), which fence/postgresql.sql describes. The names travel in hex, so that they
+ * do not depend on the connection's encoding.
  * @param {Claim[]} claims @param {number} wait
  * @param {(value: string) => string} put Returns a literal or a placeholder. It is called in the order of the text.
  */
 function postgresqlClaims(claims, wait, put = (value) => `'${value}'`) {
-  const calls = [];
-  if (wait !== Infinity) {
-    // A shorter limit of the application stays.
-    calls.push("CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
-      + `NOT BETWEEN '1ms' AND CAST(CAST(${put(`${wait}ms`)} AS text) AS interval) `
-      + `THEN set_config('lock_timeout', ${put(`${wait}ms`)}, true) END`);
-    if (claims.some((claim) => nameOf(claim) !== nameOf(claims[0]))) calls.push(NAME_THE_BLOCKED);
-  }
-  for (const { resource, token, isShared } of claims) {
-    calls.push(`fencelock.${isShared ? "check_shared" : "claim"}(convert_from(decode(${put(hex(resource))}, 'hex'), 'UTF8'), `
-      + `CAST(${put(String(token))} AS bigint))`);
-  }
-  if (wait !== Infinity) calls.push(RESTORE_LIMIT);
-  return `SELECT ARRAY[${calls.map((call) => `${call} IS NULL`).join(", ")}]`;
+  const names = claims.map(({ resource }) => `"${resource.replace(/["\\]/g, "\\$&")}"`);
+  // Without modes, the kit makes all claims in one upsert, which cannot change a row twice.
+  const needsModes = claims.some(({ resource, isShared }, i) => isShared || resource === claims[i - 1]?.resource);
+  // Some frameworks send each value as text, and others would convert it to the parameter's type.
+  const cast = (/** @type {string} */ value, /** @type {string} */ type) => `CAST(CAST(${put(value)} AS text) AS ${type})`;
+  return `SELECT fencelock.claim_all(CAST(convert_from(decode(${put(hex(`{${names}}`))}, 'hex'), 'UTF8') AS text[]), `
+    + `${cast(`{${claims.map(({ token }) => token)}}`, "bigint[]")}, `
+    + `${needsModes ? cast(`{${claims.map(({ isShared }) => isShared)}}`, "boolean[]") : "NULL"}, `
+    + `${wait === Infinity ? "NULL" : cast(String(wait), "int")}) IS NULL`;
 }
 
-/** @param {Claim[]} claims @param {number} wait @returns {string | BoundStatement} */
+/** @param {Claim[]} claims @param {number} wait @returns {BoundStatement} */
 function boundPostgresqlClaims(claims, wait) {
-  if (claims.length > BOUND_CLAIMS_MAX) return postgresqlClaims(claims, wait);
   /** @type {string[]} */
   const values = [];
   const sql = postgresqlClaims(claims, wait, (value) => {
@@ -48,33 +39,16 @@ function boundPostgresqlClaims(claims, wait) {
 }
 
 /**
- * Returns the call of fencelock_claim_all(), which fence/mysql.sql describes.
+ * Returns the call of fencelock_claim_locks(), which fence/mysql.sql describes.
  * @param {Claim[]} claims @param {number} wait @param {string} step @returns {string | BoundStatement}
  */
 function mysqlClaims(claims, wait, step, bindsValues = false) {
   const list = claims.map(({ resource, token, isShared }) => `${isShared ? "s" : "x"} ${token} ${mysqlHex(resource)},`).join("");
   // The statement begins with an SQL comment, because Sequelize returns no result for a text that begins with CALL.
-  const call = (/** @type {string} */ leading) => `/* fence */ CALL fencelock_claim_all(${leading}, '${step}')`;
+  const call = (/** @type {string} */ leading) => `/* fence */ CALL fencelock_claim_locks(${leading}, '${step}')`;
   if (!bindsValues) return call(`'${list}', ${wait === Infinity ? "NULL" : wait}`);
   if (wait === Infinity) return { sql: call("?, NULL"), values: [list] };
   return { sql: call("?, CAST(? AS SIGNED)"), values: [list, String(wait)] };
-}
-
-/**
- * Returns the call for one claim, for a database in which the application cannot call fencelock_claim_all().
- * @param {Claim} claim @param {boolean} mayHaveRead @returns {string | BoundStatement}
- */
-function mysqlClaim({ resource, token, isShared }, mayHaveRead, bindsValues = false) {
-  const name = mysqlHex(resource);
-  if (!mayHaveRead) return `CALL fencelock_${isShared ? "check_shared" : "claim"}(X'${name}', ${token})`;
-  if (!bindsValues) return `/* fence */ CALL fencelock_join(X'${name}', ${token}, ${isShared})`;
-  return { sql: `/* fence */ CALL fencelock_join(UNHEX(?), CAST(? AS SIGNED), ${isShared})`, values: [name, String(token)] };
-}
-
-/** Limits the wait for a row lock, unless the application has set a shorter limit. @param {number} wait */
-function mysqlLimit(wait) {
-  return "SET @fencelock_wait = @@innodb_lock_wait_timeout, "
-    + `innodb_lock_wait_timeout = CAST(LEAST(@@innodb_lock_wait_timeout, ${Math.ceil(wait / 1000)}) AS UNSIGNED)`;
 }
 
 /** @param {Claim} claim */
@@ -113,7 +87,4 @@ function namesOf(claims) {
   return names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "");
 }
 
-module.exports = {
-  MYSQL_RESTORE_LIMIT, boundPostgresqlClaims, failedClaim, mysqlClaim, mysqlClaims, mysqlLimit, namesOf, postgresqlClaims,
-  sqliteClaim,
-};
+module.exports = { MYSQL_RESTORE_LIMIT, boundPostgresqlClaims, failedClaim, mysqlClaims, namesOf, postgresqlClaims, sqliteClaim };

@@ -56,7 +56,8 @@ const POSTGRESQL = {
 /** @type {Store} */
 const MYSQL = {
   name: "mysql",
-  stale: ["32001"], noKit: ["1305", "32011"], ended: ["1305"], blocked: ["1205"],
+  stale: ["32001"], ended: ["1305"], blocked: ["1205"],
+  noKit: ["1305", "1370", "32011"], // 1370: the procedure is not granted
   remedy: "Set idle_transaction_timeout (MySQL: wait_timeout) on the application's connections, "
     + "so that the server ends a paused transaction",
 };

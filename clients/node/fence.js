@@ -32,7 +32,6 @@ const DEFAULT_TTL = 10000;
 const LIMIT_MAX = 2 ** 31 - 1; // the largest lock_timeout that PostgreSQL accepts
 const MYSQL_CANNOT_PREPARE = "1295";
 const MYSQL_OUTSIDE = "32008", MYSQL_ACTIVE = "32009", MYSQL_ENDED = "32010"; // errors of the kit's procedures
-const MYSQL_CANNOT_CALL = ["1305", "1370"]; // The procedure is missing, or not granted.
 const MYSQL_INTERRUPTED = ["1317", "1969", "3024"]; // A procedure cannot clean up after these errors.
 const MARK = "SAVEPOINT fencelock", RELEASE_MARK = "RELEASE SAVEPOINT fencelock";
 const RELEASE_KIT_MARK = "RELEASE SAVEPOINT fencelock_work";
@@ -52,7 +51,6 @@ class Fence {
   #counting;
   #wait;
   #patience;
-  #isMarkedByKit = false;
 
   /** @param {Grant | readonly Grant[]} lock @param {ClaimOptions | undefined} options */
   constructor(lock, options) {
@@ -149,9 +147,7 @@ class Fence {
   /** @param {Claim[]} claims @param {number} wait @param {Abilities} abilities @returns {Statements} */
   *#joinMysql(claims, wait, { bindsValues, mayLeaveTransaction }) {
     if (mayLeaveTransaction) yield* requireMysqlTransaction();
-    if (yield* this.#callMysqlKit(claims, wait, "join", bindsValues)) return;
-    if (!mayLeaveTransaction) yield* requireMysqlTransaction();
-    yield* this.#sendEachToMysql(claims, wait, (claim) => sql.mysqlClaim(claim, true, bindsValues));
+    yield* this.#sendToMysql(claims, wait, "join", bindsValues);
   }
 
   /**
@@ -162,82 +158,49 @@ class Fence {
     const claims = this.#claims, wait = this.#wait ?? Infinity;
     if (canSendTogether) return yield* this.#send(store, claims, wait, [...opening, sql.postgresqlClaims(claims, wait), MARK]);
     yield* inTurn(opening);
-    this.#isMarkedByKit = store === MYSQL
-      && (yield* this.#callMysqlKit(claims, wait, opening.includes("START TRANSACTION") ? "begun" : "first"));
-    if (this.#isMarkedByKit) return;
-    yield* this.#sendClaims(store, claims, wait);
+    if (store === MYSQL) // The kit sets the savepoint.
+      return yield* this.#sendToMysql(claims, wait, opening.includes("START TRANSACTION") ? "begun" : "first");
+    if (store === SQLITE) yield* this.#sendToSqlite(claims, wait);
+    else yield* this.#send(store, claims, wait, sql.postgresqlClaims(claims, wait));
     yield MARK;
   }
 
   /**
    * Verifies that the work did not end the transaction early, by releasing the savepoint from beforeWork(). A savepoint
-   * disappears with its transaction, so the release would then fail. Then checks the shared locks again, because the
-   * first claim of a resource does not wait for readers.
+   * disappears with its transaction, so the release would then fail. Except in PostgreSQL, it then checks the shared
+   * locks again, because the first claim of a resource does not wait for readers.
    * @param {Store} store @param {string[]} closing The statement that commits, unless the driver sends it.
    * @returns {Statements}
    */
   *afterWork(store, closing = [], canSendTogether = false) {
-    const shared = this.#claims.filter(({ isShared }) => isShared), wait = this.#wait ?? Infinity;
-    if (canSendTogether && shared.length === 0) {
+    if (canSendTogether) {
       this.note("unknown"); // Even an idle timeout proves nothing now: behind Pgpool-II, it may be a replica's.
       return yield* whileOpen(store, inTurn([[RELEASE_MARK, ...closing]]), endedEarly);
     }
-    if (canSendTogether) { // The COMMIT waits for the answer, because its errors would look like those of a check.
-      yield* whileOpen(store, this.#send(store, shared, wait, [RELEASE_MARK, sql.postgresqlClaims(shared, wait)]), endedEarly);
-    } else if (!this.#isMarkedByKit) {
+    const shared = this.#claims.filter(({ isShared }) => isShared), wait = this.#wait ?? Infinity;
+    if (store !== MYSQL) {
       yield* whileOpen(store, inTurn([RELEASE_MARK]), endedEarly);
-      yield* this.#sendClaims(store, shared, wait);
+      if (store === SQLITE) yield* this.#sendToSqlite(shared, wait);
     } else if (shared.length === 0) { // This needs no kit, so the work may have changed the database.
       yield* whileOpen(store, inTurn([RELEASE_KIT_MARK]), endedEarly);
-    } else if (!(yield* this.#callMysqlKit(shared, wait, "last"))) {
-      throw noKit(store, undefined); // The kit is being loaded again, or the work has changed the database.
+    } else {
+      yield* this.#sendToMysql(shared, wait, "last");
     }
     this.note("unknown");
     yield* inTurn(closing);
   }
 
-  /**
-   * Makes all claims in one call. Returns false, and has done nothing, if the kit is too old for that, or the
-   * application has no grant on the procedure.
-   * @param {Claim[]} claims @param {number} wait @param {string} step @param {boolean} [bindsValues]
-   * @returns {Generator<Statement, boolean, void>}
-   */
-  *#callMysqlKit(claims, wait, step, bindsValues) {
+  /** @param {Claim[]} claims @param {number} wait @param {string} step @param {boolean} [bindsValues] @returns {Statements} */
+  *#sendToMysql(claims, wait, step, bindsValues) {
     try {
       yield* this.#send(MYSQL, claims, wait, sql.mysqlClaims(claims, wait, step, bindsValues));
-      return true;
     } catch (error) {
-      if (reports(MYSQL, error, MYSQL_CANNOT_CALL)) return false;
       if (reports(MYSQL, error, [MYSQL_OUTSIDE])) throw outside(error);
       if (reports(MYSQL, error, [MYSQL_ACTIVE])) throw inTransaction();
       if (reports(MYSQL, error, [MYSQL_ENDED])) throw endedEarly(error);
       if (wait !== Infinity && reports(MYSQL, error, MYSQL_INTERRUPTED)) yield* ignoringError(sql.MYSQL_RESTORE_LIMIT);
       throw error;
     }
-  }
-
-  /** @param {Store} store @param {Claim[]} claims @param {number} wait @returns {Statements} */
-  *#sendClaims(store, claims, wait) {
-    if (claims.length === 0) return;
-    if (store === POSTGRESQL) yield* this.#send(store, claims, wait, sql.postgresqlClaims(claims, wait));
-    else if (store === SQLITE) yield* this.#sendToSqlite(claims, wait);
-    else yield* this.#sendEachToMysql(claims, wait, (claim) => sql.mysqlClaim(claim, false));
-  }
-
-  /**
-   * @param {Claim[]} claims @param {number} wait @param {(claim: Claim) => string | BoundStatement} statementOf
-   * @returns {Statements}
-   */
-  *#sendEachToMysql(claims, wait, statementOf) {
-    const isLimited = wait !== Infinity;
-    if (isLimited) yield sql.mysqlLimit(wait);
-    try {
-      for (const claim of claims) yield* this.#send(MYSQL, [claim], wait, statementOf(claim));
-    } catch (error) {
-      if (isLimited) yield* ignoringError(sql.MYSQL_RESTORE_LIMIT);
-      throw error;
-    }
-    if (isLimited) yield sql.MYSQL_RESTORE_LIMIT;
   }
 
   /** @param {Claim[]} claims @param {number} wait @returns {Statements} */
@@ -253,7 +216,7 @@ class Fence {
    */
   *#send(store, claims, wait, statement) {
     const isLimited = wait !== Infinity;
-    const timer = isLimited || claims.length === 0 ? undefined : setTimeout(() => warn(`the claim of ${sql.namesOf(claims)} ` +
+    const timer = isLimited ? undefined : setTimeout(() => warn(`the claim of ${sql.namesOf(claims)} ` +
       `has waited for ${this.#patience / 1000} s, and is still waiting because ${BLOCKER}. ${store.remedy}`),
     this.#patience).unref();
     try {
@@ -317,25 +280,20 @@ function* whileOpen(store, statements, ended) {
 
 /** @param {Store} store @param {unknown} cause */
 function noKit(store, cause) {
-  const guards = ". Guards may be missing too: check `SELECT * FROM fencelock.guards()` after the load";
-  return new FenceError("this database has no fence, or its fence is outdated: load the output of " +
-    `\`fencelock fence ${store.name}\`` + (store.name === "postgresql" ? guards : ""),
-    { reason: "NO_KIT", cause });
+  const more = {
+    postgresql: ". Guards may be missing too: check `SELECT * FROM fencelock.guards()` after the load",
+    mysql: ", and grant the application EXECUTE on fencelock_claim_locks",
+  }[store.name] ?? "";
+  return new FenceError("this database has no fence, or its fence is older than this package: load the output of " +
+    `\`fencelock fence ${store.name}\`${more}`, { reason: "NO_KIT", cause });
 }
 
 /** @returns {Statements} */
 function* requireMysqlTransaction() {
   try {
     yield* whileOpen(MYSQL, inTurn(PROBE), outside);
-    return;
   } catch (error) {
-    if (!reports(MYSQL, error, [MYSQL_CANNOT_PREPARE])) throw error;
-  }
-  try {
-    yield "/* fence */ CALL fencelock_require_transaction()";
-  } catch (error) {
-    if (reports(MYSQL, error, [MYSQL_OUTSIDE])) throw outside();
-    throw reports(MYSQL, error, MYSQL.noKit) ? noKit(MYSQL, error) : error;
+    if (!reports(MYSQL, error, [MYSQL_CANNOT_PREPARE])) throw error; // Otherwise the kit's own test for a transaction remains.
   }
 }
 

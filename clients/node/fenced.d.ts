@@ -81,7 +81,8 @@ export type ClaimResult<T> =
 /**
  * Fences a transaction that you or your framework manage. It records the lock's token in the database, or fails with
  * LockLost if a later holder has already recorded a higher token. Call it before the first read, because earlier
- * reads may be outdated. Roll back after any error.
+ * reads may be outdated. Roll back after any error. On MySQL, claim first and once, with an array of all locks, or use
+ * READ COMMITTED.
  *
  * Pass a Drizzle, Knex, Kysely, postgres.js 4, Prisma, Sequelize or TypeORM transaction. You can also pass a pg,
  * mysql2 or better-sqlite3 connection on which you have begun a transaction. With MikroORM, pass the EntityManager,

@@ -9,7 +9,6 @@ import unittest
 
 import databases
 import play
-from fence.stores import texts
 from plans import node
 from rig import Bed, wait_for
 
@@ -114,17 +113,6 @@ class AnyFramework(Claiming):
                 self.expect("ok", "return")
                 self.expect("fence NOT_CLAIMED", "return")
                 self.expect(r".*write `await claim\(...\)`.*", "last_refusal")
-
-    def test_the_kits_of_the_releases_are_enough(self):
-        self.player.ask("grant", "later", self.name, self.token + 1)
-        with contextlib.closing(databases.connect_to_postgresql(self.database.address, "bare")) as bare:
-            for kit in texts.released_kits("postgresql.sql"):
-                bare.cursor().execute("DROP SCHEMA IF EXISTS fencelock CASCADE;\n" + kit)
-                with self.connected_to("bare"):
-                    self.begin()
-                    self.expect("ok", "claim", "later", "")
-                    self.expect("lost", "claim", "a", "")
-                    self.expect("thrown", "throw")
 
 
 class PrismaTimeout(Claimed):
