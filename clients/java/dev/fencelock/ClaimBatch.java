@@ -11,8 +11,10 @@ import java.util.Comparator;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Function;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 
 /**
  * Sends all claims of a transaction in one statement, so that their number does not affect the round trips.
@@ -20,77 +22,83 @@ import java.util.regex.Pattern;
  * @param limit the longest wait for each fence row, or null for no limit. A shorter limit of the application stays.
  */
 record ClaimBatch(List<Claim> claims, Duration limit) {
-    // A claim has two parameters, and PostgreSQL's driver accepts at least 32,767.
-    private static final int BOUND_CLAIMS_MAX = 10_000;
     private static final int NAMED_MAX = 3;
-    // The procedure is missing, or not granted.
-    private static final List<String> MYSQL_CANNOT_CALL = List.of("1305", "1370");
+    // The largest lock_timeout that PostgreSQL accepts.
+    private static final Duration LIMIT_MAX = Duration.ofMillis(Integer.MAX_VALUE);
+    private static final int MYSQL_RESOURCE_MAX = 512;
+    private static final String MYSQL_RESTORE_LIMIT = "SET innodb_lock_wait_timeout = @fencelock_wait";
     // A procedure cannot clean up after these errors.
     private static final List<String> MYSQL_INTERRUPTED = List.of("1317", "1969", "3024");
     private static final Pattern CLAIM_NUMBER = Pattern.compile(".*\\(claim (\\d{1,9})\\)");
 
     /**
-     * Sends the claims as the elements of an array, which PostgreSQL evaluates in order.
+     * Calls fencelock.claim_all(), which fence/postgresql.sql describes. The names travel in hex, so that they do not
+     * depend on the connection's encoding.
      *
-     * @param script the text to send, with %s in place of the claims' statement. Add other statements only if the
-     *     driver splits the text: see {@link MarkedTransaction}.
+     * @param more further statements. Add them only if the driver splits the text: see {@link MarkedTransaction}.
      */
-    void sendToPostgresql(Fence.Executor executor, Past past, String script) throws SQLException {
-        boolean prepares = executor instanceof PreparingExecutor own && !PostgresqlDriver.savesAutomatically(own.connection());
-        boolean binds = prepares && claims.size() <= BOUND_CLAIMS_MAX;
-        var calls = new ArrayList<String>();
-        var values = new ArrayList<Object>();
-        if (limit != null) {
-            String ms = Dialect.milliseconds(limit) + "ms";
-            calls.add(("CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
-                + "NOT BETWEEN '1ms' AND CAST(%1$s AS interval) THEN set_config('lock_timeout', %1$s, true) END")
-                .formatted(binds ? "?" : "'" + ms + "'"));
-            values.addAll(List.of(ms, ms));
-            if (names().size() > 1) // Make the kit name the resource in the error for a lock timeout.
-                calls.add("set_config('fencelock.several', 'on', true)");
-        }
-        for (Claim claim : claims) {
-            String function = past == Past.HAS_CLAIMED ? "check" : claim.isShared() ? "check_shared" : "claim";
-            String arguments = binds ? "?, ?" : Dialect.POSTGRESQL.literal(claim.resource()) + ", " + claim.token();
-            calls.add("fencelock." + function + "(" + arguments + ")");
-            values.addAll(List.of(claim.resource(), claim.token()));
-        }
-        if (limit != null)
-            calls.add("set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)");
-        String sql = script.formatted("SELECT ARRAY[" + String.join(" IS NULL, ", calls) + " IS NULL]");
+    void sendToPostgresql(Fence.Executor executor, String more) throws SQLException {
+        boolean binds = executor instanceof PreparingExecutor own && !PostgresqlDriver.savesAutomatically(own.connection());
+        String names = hex("{\"" + join("\",\"", claim -> claim.resource().replace("\\", "\\\\").replace("\"", "\\\"")) + "\"}");
+        String tokens = join(",", Claim::token);
+        String modes = fitsOneUpsert() ? null : join(",", Claim::isShared);
+        String call = "SELECT fencelock.claim_all(CAST(convert_from(decode(%s, 'hex'), 'UTF8') AS text[]), %s, %s, %s) IS NULL";
         try {
-            if (prepares)
-                ((PreparingExecutor) executor).executePrepared(sql, binds ? values.toArray() : new Object[0]);
+            if (binds)
+                ((PreparingExecutor) executor).executePrepared(
+                    call.formatted("?", "CAST(? AS bigint[])", "CAST(? AS boolean[])", "CAST(? AS int)") + more,
+                    names, "{" + tokens + "}", modes == null ? null : "{" + modes + "}", waitMs());
             else
-                executor.execute(sql);
+                executor.execute(call.formatted("'" + names + "'", "ARRAY[" + tokens + "]",
+                    modes == null ? null : "ARRAY[" + modes + "]", waitMs()) + more);
         } catch (SQLException | RuntimeException error) {
-            Dialect.POSTGRESQL.throwIfRefused(executor, quotedIn(error).orElseGet(this::all), limit != null, error);
+            throwIfRefusedByPostgresql(executor, error);
             throw error;
         }
     }
 
-    /**
-     * Calls fencelock_claim_all(), which fence/mysql.sql describes. Returns false, and has done nothing, if the kit is too
-     * old for that, or the application has no grant on the procedure.
-     */
-    boolean sendToMysql(PreparingExecutor executor, Past past, String step) throws SQLException {
+    /** Fails unless each token was claimed before. PostgreSQL evaluates the elements of an array in order. */
+    void checkInPostgresql(Fence.Executor executor) throws SQLException {
+        var calls = new ArrayList<String>();
+        for (Claim claim : claims)
+            calls.add("fencelock.check(" + Dialect.POSTGRESQL.literal(claim.resource()) + ", " + claim.token() + ")");
+        if (limit != null) {
+            calls.addFirst(("CASE WHEN CAST(set_config('fencelock.lock_timeout', current_setting('lock_timeout'), true) AS interval) "
+                + "NOT BETWEEN '1ms' AND '%1$sms' THEN set_config('lock_timeout', '%1$s', true) END").formatted(waitMs()));
+            calls.add("set_config('lock_timeout', current_setting('fencelock.lock_timeout'), true)");
+        }
+        try {
+            executor.execute("SELECT ARRAY[" + String.join(" IS NULL, ", calls) + " IS NULL]");
+        } catch (SQLException error) {
+            throwIfRefusedByPostgresql(executor, error);
+            throw error;
+        }
+    }
+
+    /** Calls fencelock_claim_locks(), which fence/mysql.sql describes. */
+    void sendToMysql(Fence.Executor executor, Past past, String step) throws SQLException {
         var list = new StringBuilder();
         for (Claim claim : claims) {
-            Dialect.requireMysqlLength(claim);
+            if (claim.resource().contains(Dialect.SLOT_SEPARATOR) && claim.resource().getBytes(UTF_8).length > MYSQL_RESOURCE_MAX)
+                throw new InvalidArgument("lock", "the lock's name and permit number together exceed MySQL's limit of 512 "
+                    + "bytes: use a shorter name");
             list.append(past == Past.HAS_CLAIMED ? "c " : claim.isShared() ? "s " : "x ").append(claim.token()).append(' ')
-                .append(HexFormat.of().formatHex(claim.resource().getBytes(UTF_8))).append(',');
+                .append(hex(claim.resource())).append(',');
         }
-        Long wait = limit != null ? Long.valueOf(Dialect.milliseconds(limit)) : null;
+        String call = "CALL fencelock_claim_locks(%s, %s, '" + step + "')";
         try {
-            executor.executePrepared("CALL fencelock_claim_all(?, ?, '" + step + "')", list.toString(), wait);
-            return true;
-        } catch (SQLException error) {
-            if (Dialect.MYSQL.reports(error, MYSQL_CANNOT_CALL))
-                return false;
+            if (executor instanceof PreparingExecutor preparing)
+                preparing.executePrepared(call.formatted("?", "?"), list.toString(), waitMs());
+            else
+                executor.execute(call.formatted("'" + list + "'", waitMs()));
+        } catch (SQLException | RuntimeException error) {
             if (limit != null && Dialect.MYSQL.reports(error, MYSQL_INTERRUPTED))
-                Dialect.restoreMysqlLimit(executor, error);
-            if (!claims.isEmpty())
-                Dialect.MYSQL.throwIfRefused(executor, numberedIn(error).orElseGet(this::all), limit != null, error);
+                executeAfterFailure(executor, MYSQL_RESTORE_LIMIT, error);
+            // An error does not report that its statement began a transaction, so a driver that keeps track would skip the
+            // rollback. Connector/J does that with useLocalTransactionState.
+            if (executor instanceof PreparingExecutor)
+                executeAfterFailure(executor, "DO 0", error);
+            Dialect.MYSQL.throwIfRefused(executor, numberedIn(error).orElseGet(this::all), limit != null, error);
             throw error;
         }
     }
@@ -100,6 +108,37 @@ record ClaimBatch(List<Claim> claims, Duration limit) {
         List<String> names = names();
         return names.size() <= NAMED_MAX ? String.join(", ", names)
             : String.join(", ", names.subList(0, NAMED_MAX)) + " and " + (names.size() - NAMED_MAX) + " more";
+    }
+
+    /** One upsert cannot check a shared lock, or change a row twice. */
+    private boolean fitsOneUpsert() {
+        return claims.stream().filter(claim -> !claim.isShared()).map(Claim::resource).distinct().count() == claims.size();
+    }
+
+    private String join(String separator, Function<Claim, Object> element) {
+        return claims.stream().map(element).map(String::valueOf).collect(Collectors.joining(separator));
+    }
+
+    private Long waitMs() {
+        if (limit == null)
+            return null;
+        return limit.compareTo(LIMIT_MAX) < 0 ? Math.max(limit.toMillis(), 1) : LIMIT_MAX.toMillis();
+    }
+
+    private void throwIfRefusedByPostgresql(Fence.Executor executor, Exception error) {
+        Dialect.POSTGRESQL.throwIfRefused(executor, quotedIn(error).orElseGet(this::all), limit != null, error);
+    }
+
+    private static void executeAfterFailure(Fence.Executor executor, String sql, Exception failure) {
+        try {
+            executor.execute(sql);
+        } catch (SQLException | RuntimeException later) {
+            failure.addSuppressed(later);
+        }
+    }
+
+    private static String hex(String text) {
+        return HexFormat.of().formatHex(text.getBytes(UTF_8));
     }
 
     private List<String> names() {

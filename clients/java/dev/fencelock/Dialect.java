@@ -16,23 +16,17 @@ import java.util.stream.IntStream;
 /**
  * The SQL statements and error codes of the fence in each database. This enum is separate from the public
  * {@link FenceStore}, where a new value would break programs that switch over it.
+ *
+ * <p>So that any {@link Fence.Executor} can run them, the statements have no parameters, contain no characters that drivers
+ * treat as placeholders, and return no result that must be read. Others are in {@link ClaimBatch} and {@link H2Fence}.
  */
 enum Dialect {
-    // So that any Fence.Executor can run them, the statements have no parameters, contain no characters that drivers
-    // treat as placeholders, and return no result that must be read.
-    POSTGRESQL(null, null, // Its statements are in ClaimBatch.
-        List.of("FL001"), List.of("3F000", "42883"), List.of("25P01", "25P02", "3B001"), List.of("55P03")),
-    MYSQL("CALL fencelock_claim(%s, %s)", "CALL fencelock_check_shared(%s, %s)",
-        List.of("32001"), List.of("1305", "32011"), List.of("1305"), List.of("1205")),
-    // SQLite's shared check fails with an integer overflow if a higher token is recorded. Otherwise the reader keeps
-    // this snapshot, so it needs no write lock.
-    SQLITE("INSERT INTO fencelock_claim VALUES (%s, %s)",
-        "SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, (SELECT %s AS name) "
-            + "WHERE resource IN (name, CAST(name AS BLOB)) AND token > %s",
-        List.of("fencelock: stale token", "integer overflow"), List.of("no such table"), List.of("no such savepoint"),
+    POSTGRESQL(List.of("FL001"), List.of("3F000", "42883"), List.of("25P01", "25P02", "3B001"), List.of("55P03")),
+    // Error 1370 means that the procedure is not granted.
+    MYSQL(List.of("32001"), List.of("1305", "1370", "32011"), List.of("1305"), List.of("1205")),
+    SQLITE(List.of("fencelock: stale token", "integer overflow"), List.of("no such table"), List.of("no such savepoint"),
         List.of("database is locked")),
-    // H2's statements are in H2Fence.
-    H2(null, null, List.of("FL001"), List.of("42S02", "42S03", "42S04"), List.of("25P01"), List.of("HYT00"));
+    H2(List.of("FL001"), List.of("42S02", "42S03", "42S04"), List.of("25P01"), List.of("HYT00"));
 
     /** What a transaction may already have done when the claims are sent. */
     enum Past { NOTHING, MAY_HAVE_READ, HAS_CLAIMED }
@@ -52,28 +46,24 @@ enum Dialect {
      * characters.
      */
     static final String SLOT_SEPARATOR = "\u001f";
-    private static final String MYSQL_RESTORE_LIMIT = "SET innodb_lock_wait_timeout = @fencelock_wait";
-    private static final int MYSQL_RESOURCE_MAX = 512;
+    private static final String SQLITE_CLAIM = "INSERT INTO fencelock_claim VALUES (%s, %s)";
+    // This query fails with an integer overflow if a higher token is recorded. Otherwise the reader keeps this snapshot, so
+    // it needs no write lock.
+    private static final String SQLITE_CHECK_SHARED = "SELECT abs(-9223372036854775807 - (token > 0)) FROM fencelock_fence, "
+        + "(SELECT %s AS name) WHERE resource IN (name, CAST(name AS BLOB)) AND token > %s";
     private static final int SQLITE_ARGUMENTS_MAX = 100;
-    // The largest lock_timeout that PostgreSQL accepts.
-    private static final Duration LIMIT_MAX = Duration.ofMillis(Integer.MAX_VALUE);
     private static final String ACTIVE_SQL_TRANSACTION = "25001";
     private static final List<String> UNCLAIMED = List.of("FL002", "32002");
     private static final List<String> MYSQL_CANNOT_PREPARE = List.of("1295");
-    // The error that fencelock_require_transaction() raises outside a transaction.
+    // The error that the kit raises outside a transaction.
     private static final List<String> MYSQL_OUTSIDE = List.of("32008");
 
-    private final String claimSql;
-    private final String checkSharedSql;
     private final List<String> stale;
     private final List<String> noKit;
     private final List<String> ended;
     private final List<String> blocked;
 
-    Dialect(String claimSql, String checkSharedSql, List<String> stale, List<String> noKit, List<String> ended,
-        List<String> blocked) {
-        this.claimSql = claimSql;
-        this.checkSharedSql = checkSharedSql;
+    Dialect(List<String> stale, List<String> noKit, List<String> ended, List<String> blocked) {
         this.stale = stale;
         this.noKit = noKit;
         this.ended = ended;
@@ -130,33 +120,24 @@ enum Dialect {
             // In SQLite, this error means that BEGIN and ROLLBACK ran on different connections.
             if (reports(error, this == SQLITE ? List.of("no transaction is active") : ended))
                 throw FenceException.noTransaction(error);
-            if (this != MYSQL || !reports(error, MYSQL_CANNOT_PREPARE))
+            if (this != MYSQL || !reports(error, MYSQL_CANNOT_PREPARE)) // Otherwise the kit's own test remains.
                 throw error;
-            requireTransactionByKit(executor);
         }
         if (this == SQLITE)
             throw FenceException.noTransaction(null);
-    }
-
-    private void requireTransactionByKit(Fence.Executor executor) throws SQLException {
-        try {
-            executor.execute("CALL fencelock_require_transaction()");
-        } catch (SQLException | RuntimeException error) {
-            if (reports(error, MYSQL_OUTSIDE))
-                throw FenceException.noTransaction(error);
-            if (reports(error, noKit))
-                throw noKit(error);
-            throw error;
-        }
     }
 
     FenceException noKit(Throwable cause) {
         if (this == H2)
             return new FenceException("NO_KIT", "this database has no fence: add this line to schema.sql or to a migration: "
                 + H2Fence.KIT, cause);
-        String guards = ". Guards may be missing too: check `SELECT * FROM fencelock.guards()` after the load";
-        return new FenceException("NO_KIT", "this database has no fence, or its fence is outdated: load the output of "
-            + "`fencelock fence " + name().toLowerCase(Locale.ROOT) + "`" + (this == POSTGRESQL ? guards : ""), cause);
+        String more = switch (this) {
+            case POSTGRESQL -> ". Guards may be missing too: check `SELECT * FROM fencelock.guards()` after the load";
+            case MYSQL -> ", and grant the application EXECUTE on fencelock_claim_locks";
+            default -> "";
+        };
+        return new FenceException("NO_KIT", "this database has no fence, or its fence is older than this package: load the "
+            + "output of `fencelock fence " + name().toLowerCase(Locale.ROOT) + "`" + more, cause);
     }
 
     /**
@@ -164,48 +145,18 @@ enum Dialect {
      * application has set a shorter limit, that limit stays. SQLite and H2 use their own timeouts instead.
      */
     void send(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
-        // An older kit answers the batch with an error. The application's own executor must not see that, because JPA
-        // would mark its transaction for rollback.
-        boolean isSent = this == MYSQL && executor instanceof PreparingExecutor preparing
-            && new ClaimBatch(claims, limit).sendToMysql(preparing, past, "join");
-        if (!isSent)
-            sendToAnyKit(executor, claims, past, limit);
-    }
-
-    /** Like {@link #send}, without MySQL's procedure for batches. Only PostgreSQL then gets all claims in one statement. */
-    void sendToAnyKit(Fence.Executor executor, List<Claim> claims, Past past, Duration limit) throws SQLException {
-        if (this == POSTGRESQL) {
-            new ClaimBatch(claims, limit).sendToPostgresql(executor, past, "%s");
-            return;
-        }
-        // Send exclusive claims first: once a transaction has read, SQLite no longer lets it wait for the write lock.
-        if (this == SQLITE)
-            claims = claims.stream().sorted(Comparator.comparing(Claim::isShared)).toList();
-        boolean setsLimit = limit != null && this == MYSQL;
-        if (setsLimit)
-            executor.execute("SET @fencelock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = "
-                + "CAST(LEAST(@@innodb_lock_wait_timeout, " + (milliseconds(limit) + 999) / 1000 + ") AS UNSIGNED)");
-        try {
+        if (this == MYSQL) {
+            new ClaimBatch(claims, limit).sendToMysql(executor, past, "join");
+        } else if (this == POSTGRESQL && past == Past.HAS_CLAIMED) {
+            new ClaimBatch(claims, limit).checkInPostgresql(executor);
+        } else if (this == POSTGRESQL) {
+            new ClaimBatch(claims, limit).sendToPostgresql(executor, "");
+        } else {
+            // Send exclusive claims first: once a transaction has read, SQLite no longer lets it wait for the write lock.
+            if (this == SQLITE)
+                claims = claims.stream().sorted(Comparator.comparing(Claim::isShared)).toList();
             for (Claim claim : claims)
-                send(executor, claim, past, limit != null);
-        } catch (SQLException | RuntimeException error) {
-            if (setsLimit)
-                restoreMysqlLimit(executor, error);
-            throw error;
-        }
-        if (setsLimit)
-            executor.execute(MYSQL_RESTORE_LIMIT);
-    }
-
-    static void restoreMysqlLimit(Fence.Executor executor, Exception failure) {
-        executeAfterFailure(executor, MYSQL_RESTORE_LIMIT, failure);
-    }
-
-    private static void executeAfterFailure(Fence.Executor executor, String sql, Exception failure) {
-        try {
-            executor.execute(sql);
-        } catch (SQLException | RuntimeException later) {
-            failure.addSuppressed(later);
+                sendToEmbedded(executor, claim, limit != null);
         }
     }
 
@@ -220,30 +171,13 @@ enum Dialect {
         };
     }
 
-    static long milliseconds(Duration limit) {
-        return limit.compareTo(LIMIT_MAX) < 0 ? Math.max(limit.toMillis(), 1) : LIMIT_MAX.toMillis();
-    }
-
-    static void requireMysqlLength(Claim claim) {
-        if (claim.resource.contains(SLOT_SEPARATOR) && claim.resource.getBytes(UTF_8).length > MYSQL_RESOURCE_MAX)
-            throw new InvalidArgument("lock", "the lock's name and permit number together exceed MySQL's limit of 512 "
-                + "bytes: use a shorter name");
-    }
-
-    private void send(Fence.Executor executor, Claim claim, Past past, boolean isLimited) throws SQLException {
-        if (this == MYSQL)
-            requireMysqlLength(claim);
-        String sql = claim.isShared ? checkSharedSql : claimSql;
-        if (past == Past.HAS_CLAIMED)
-            sql = "CALL fencelock_check(%s, %s)"; // SQLite and H2 never have this past.
-        else if (past == Past.MAY_HAVE_READ && this == MYSQL)
-            sql = "CALL fencelock_join(%s, %s, " + claim.isShared + ")";
+    private void sendToEmbedded(Fence.Executor executor, Claim claim, boolean isLimited) throws SQLException {
+        String sql = claim.isShared ? SQLITE_CHECK_SHARED : SQLITE_CLAIM;
         try {
             if (this == H2)
                 H2Fence.claim(executor, claim);
             else if (executor instanceof PreparingExecutor preparing)
-                preparing.executePrepared(sql.formatted("?", "?"),
-                    this == MYSQL ? claim.resource.getBytes(UTF_8) : claim.resource, claim.token);
+                preparing.executePrepared(sql.formatted("?", "?"), claim.resource, claim.token);
             else
                 executor.execute(sql.formatted(literal(claim.resource), claim.token));
         } catch (SQLException | RuntimeException error) {
@@ -254,14 +188,12 @@ enum Dialect {
 
     /** Throws the package's own exception if the error is one of the fence's. */
     void throwIfRefused(Fence.Executor executor, Claim claim, boolean isLimited, Exception error) {
-        // An error does not report that its statement began a transaction, so a driver that keeps track would skip the
-        // rollback. Connector/J does that with useLocalTransactionState.
-        if (this == MYSQL && executor instanceof PreparingExecutor)
-            executeAfterFailure(executor, "DO 0", error);
         if (reports(error, stale))
             throw StaleToken.error(this, executor, claim, error);
         if (reports(error, UNCLAIMED))
             throw FenceException.inTransaction(error);
+        if (this == MYSQL && reports(error, MYSQL_OUTSIDE))
+            throw FenceException.noTransaction(error);
         if (reports(error, noKit))
             throw noKit(error);
         if ((isLimited || this == H2) && reports(error, blocked))

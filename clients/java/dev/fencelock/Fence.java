@@ -159,7 +159,8 @@ public final class Fence {
     /**
      * Fences a transaction that you or your framework manage. It records the lock's token in the database, or throws
      * {@link LockLost} if a later holder has already recorded a higher token. Call it before the first read, because
-     * earlier reads may be outdated. Roll back after any exception.
+     * earlier reads may be outdated. Roll back after any exception. On MySQL, claim first and once, with {@link #and} for
+     * further locks, or use READ COMMITTED.
      */
     public void claim(Connection connection) {
         claimUntilEnd(connection).accept(Commit.UNKNOWN);
@@ -368,7 +369,6 @@ public final class Fence {
         return result;
     }
 
-    /** Checks the shared locks again, because in MySQL the first claim of a resource does not wait for readers. */
     private void finish(Dialect store, MarkedTransaction transaction) throws SQLException {
         List<Claim> shared = sharedClaims();
         try {

@@ -13,7 +13,7 @@ import java.util.Set;
 final class ManagedTransactions {
     /** These connections are never enlisted by a pool, so they are spared the probe and its round trips. */
     private static final Set<String> UNMANAGED = Set.of("org.postgresql.jdbc.PgConnection", "org.mariadb.jdbc.Connection",
-        "com.mysql.cj.jdbc.ConnectionImpl", "com.zaxxer.hikari.pool.HikariProxyConnection");
+        "org.mariadb.jdbc.MariaDbConnection", "com.mysql.cj.jdbc.ConnectionImpl", "com.zaxxer.hikari.pool.HikariProxyConnection");
     /** SQL's classes "invalid transaction state" and "invalid transaction termination", and PostgreSQL's state for XA. */
     private static final String REFUSAL_STATES = "25...|2D...|55000";
     private static final int VALIDATION_SECONDS = 5;

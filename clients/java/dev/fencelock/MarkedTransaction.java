@@ -33,7 +33,6 @@ final class MarkedTransaction {
      */
     private final boolean splitsTexts;
     private boolean isOwn;
-    private boolean isMarkedByKit;
 
     /** Throws IN_TRANSACTION if the application has a transaction open, or leaves that check to {@link #begin}. */
     MarkedTransaction(Dialect store, Connection connection) throws SQLException {
@@ -60,62 +59,58 @@ final class MarkedTransaction {
 
     void begin(List<Claim> claims, Duration limit) throws SQLException {
         if (splitsTexts) {
-            new ClaimBatch(claims, limit).sendToPostgresql(executor, Past.NOTHING, "%s; " + MARK);
-        } else if (store != Dialect.MYSQL || !beginByKit(claims, limit)) {
-            requireIdle();
-            store.sendToAnyKit(executor, claims, Past.NOTHING, limit);
+            new ClaimBatch(claims, limit).sendToPostgresql(executor, "; " + MARK);
+        } else if (store == Dialect.MYSQL) {
+            beginInMysql(claims, limit);
+        } else {
+            store.send(executor, claims, Past.NOTHING, limit);
             executor.execute(MARK);
         }
     }
 
-    /** Throws if the work has ended the transaction early, and checks the shared claims again. */
+    /**
+     * Throws if the work has ended the transaction early. Except in PostgreSQL, it checks the shared claims again, because
+     * the first claim of a resource does not wait for readers.
+     */
     void finish(List<Claim> shared, Duration limit) throws SQLException {
+        boolean callsKit = store == Dialect.MYSQL && !shared.isEmpty();
         try {
             // Pgpool-II would answer the statements below by closing the connection.
             if (store == Dialect.POSTGRESQL && PostgresqlDriver.isInFailedTransaction(connection))
                 throw new SQLException("the transaction is aborted", IN_FAILED_SQL_TRANSACTION);
             if (splitsTexts)
-                finishInPostgresql(shared, limit);
-            else if (!isMarkedByKit)
-                executor.execute(store == Dialect.H2 ? H2Fence.REQUIRE_CLAIM : RELEASE_MARK);
-            else if (shared.isEmpty()) // This needs no kit, so the work may have changed the database.
+                executor.executePrepared(RELEASE_MARK + (commitsWithCheck() ? "; COMMIT" : ""));
+            else if (callsKit)
+                new ClaimBatch(shared, limit).sendToMysql(executor, Past.NOTHING, "last");
+            else if (store == Dialect.MYSQL) // This needs no kit, so the work may have changed the database.
                 executor.execute(RELEASE_KIT_MARK);
-            else if (!new ClaimBatch(shared, limit).sendToMysql(executor, Past.NOTHING, "last"))
-                throw store.noKit(null); // The kit is being loaded again, or the work has changed the database.
+            else
+                executor.execute(store == Dialect.H2 ? H2Fence.REQUIRE_CLAIM : RELEASE_MARK);
         } catch (SQLException error) {
-            if (isMarkedByKit && !shared.isEmpty() ? store.reports(error, MYSQL_ENDED) : store.reportsEnd(error))
+            if (callsKit ? store.reports(error, MYSQL_ENDED) : store.reportsEnd(error))
                 throw new FenceException("TRANSACTION_ENDED", "the fenced transaction ended early, because your code "
                     + "committed, rolled back or caught a database error: later statements were not protected", error);
             throw error;
         }
-        if (!splitsTexts && !isMarkedByKit && !shared.isEmpty())
-            store.sendToAnyKit(executor, shared, Past.NOTHING, limit);
+        if (store == Dialect.SQLITE || store == Dialect.H2)
+            store.send(executor, shared, Past.NOTHING, limit);
     }
 
     private void requireIdle() throws SQLException {
-        if (!isOwn && !store.isIdle(connection))
+        if (!store.isIdle(connection))
             throw FenceException.inTransaction(null);
         isOwn = true;
     }
 
-    private boolean beginByKit(List<Claim> claims, Duration limit) throws SQLException {
+    private void beginInMysql(List<Claim> claims, Duration limit) throws SQLException {
         try {
-            isMarkedByKit = new ClaimBatch(claims, limit).sendToMysql(executor, Past.NOTHING, "first");
-            isOwn |= isMarkedByKit;
-            return isMarkedByKit;
+            new ClaimBatch(claims, limit).sendToMysql(executor, Past.NOTHING, "first"); // The kit sets the savepoint.
+            isOwn = true;
         } catch (SQLException | LockLost | FenceException error) {
             if (store.reports(error, MYSQL_ACTIVE))
                 throw FenceException.inTransaction(error);
             isOwn = true;
             throw error;
         }
-    }
-
-    private void finishInPostgresql(List<Claim> shared, Duration limit) throws SQLException {
-        String commit = commitsWithCheck() ? "; COMMIT" : "";
-        if (shared.isEmpty())
-            executor.executePrepared(RELEASE_MARK + commit);
-        else
-            new ClaimBatch(shared, limit).sendToPostgresql(executor, Past.NOTHING, RELEASE_MARK + "; %s" + commit);
     }
 }

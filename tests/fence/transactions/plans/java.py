@@ -5,7 +5,7 @@ DRIVERS = [
     ("manual", PG + MY, True, []), ("manual", LITE, False, []), ("source", ALL, False, []),
 ]
 RETRYING = ["source"]
-PLAIN = [("connection", PG + MY), ("source", PG)]
+PLAIN = [("connection", PG + MY), ("source", PG + MY)]
 CLAIMING = [("spring", ALL, []), ("source", ALL, []), ("prepared", PG + MY, [])]
 ROUND_TRIPS = {
     ("autocommit", "postgresql"): (1, 1), ("manual", "postgresql"): (1, 1),

@@ -16,10 +16,6 @@ public class CachedState {
     public void aRefusedClaimIsRolledBack() throws SQLException {
         try (Connection stale = connect(); Connection next = connect()) {
             refuseAndTakeOver(stale, next, 10);
-            try (var statement = next.createStatement()) {
-                statement.execute("DROP PROCEDURE fencelock_claim_all"); // as with an older kit
-            }
-            refuseAndTakeOver(stale, next, 20);
         }
     }
 

@@ -12,20 +12,18 @@ import org.hibernate.SessionFactory;
 import org.hibernate.cfg.Configuration;
 import org.junit.jupiter.api.Test;
 
-/** JPA cannot commit after a failed statement, so a claim must not try a procedure that an older MySQL kit lacks. */
+/** JPA cannot commit after a failed statement, so a claim that succeeds must not send one that fails. */
 public class OwnFunction {
     final SessionFactory factory =
         new Configuration().setProperty("hibernate.connection.url", System.getProperty("database")).buildSessionFactory();
 
     @Test
-    public void anOlderKitAcceptsOneNameAndSeveral() {
+    public void oneNameAndSeveralAreCommitted() {
         Fence one = Fence.of("a", 1), several = one.and(Fence.of("b", 1));
-        assertEquals(1, paymentsAfter(entities -> claim(entities, several)));
-        assertEquals(2, paymentsAfter(entities -> execute(entities, "DROP PROCEDURE fencelock_claim_all")));
-        assertEquals(3, paymentsAfter(entities -> claim(entities, one)));
-        assertEquals(4, paymentsAfter(entities -> claim(entities, several)));
-        assertEquals(4, paymentsAfter(entities ->
-            assertThrows(PersistenceException.class, () -> execute(entities, "CALL fencelock_claim_all('', NULL, 'join')"))),
+        assertEquals(1, paymentsAfter(entities -> claim(entities, one)));
+        assertEquals(2, paymentsAfter(entities -> claim(entities, several)));
+        assertEquals(2, paymentsAfter(entities ->
+            assertThrows(PersistenceException.class, () -> execute(entities, "CALL no_such_procedure()"))),
             "the control must lose its payment silently");
     }
 

@@ -6,6 +6,7 @@ import dev.fencelock.FenceException;
 import dev.fencelock.InvalidArgument;
 import dev.fencelock.Lock;
 import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.List;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
@@ -69,6 +70,30 @@ public final class SpringFence {
         }
     }
 
+    /**
+     * Fails the commit if MariaDB has rolled back the whole transaction at a refused claim. A batch that catches the error of
+     * each item would otherwise commit nothing, and count its earlier items as done.
+     */
+    private record Refused(Connection connection) implements TransactionSynchronization {
+        @Override
+        public void beforeCommit(boolean isReadOnly) {
+            if (wasRolledBack())
+                throw new FenceException("TRANSACTION_ENDED", "MariaDB rolled back the whole transaction when it refused a "
+                    + "claim, so nothing was committed: do not catch the claim's error, and repeat the transaction", null);
+        }
+
+        private boolean wasRolledBack() {
+            try (var statement = connection.createStatement()) {
+                if (!List.of("MariaDB", "MySQL").contains(connection.getMetaData().getDatabaseProductName()))
+                    return false;
+                statement.execute("ROLLBACK TO SAVEPOINT fencelock_refused"); // The kit sets it after such a rollback.
+                return true;
+            } catch (SQLException _) {
+                return false;
+            }
+        }
+    }
+
     private static final boolean HAS_JPA = isPresent("jakarta.persistence.EntityManager")
         && isPresent("org.springframework.orm.jpa.EntityManagerHolder");
 
@@ -110,7 +135,7 @@ public final class SpringFence {
             PersistenceContexts.prepareForClaim(dataSource, connection);
         // Claim again even if this is a repetition, because the rollback of a savepoint may have undone the first
         // claim.
-        Consumer<Commit> end = fence.claimUntilEnd(connection);
+        Consumer<Commit> end = claim(fence, connection);
         if (isRepeated)
             end.accept(Commit.NOT_COMMITTED); // The first claim reports the outcome.
         else
@@ -119,6 +144,15 @@ public final class SpringFence {
         if (!isRepeated)
             TransactionSynchronizationManager.registerSynchronization(
                 new Claimed(fence, connection, fence.bindToThread(connection)));
+    }
+
+    private static Consumer<Commit> claim(Fence fence, Connection connection) {
+        try {
+            return fence.claimUntilEnd(connection);
+        } catch (RuntimeException error) {
+            TransactionSynchronizationManager.registerSynchronization(new Refused(connection));
+            throw error;
+        }
     }
 
     static boolean isPresent(String className) {
