@@ -53,12 +53,12 @@ GO_CLAIM = {
 
 PYTHON_CLAIM = {
     "_fence.py": [
-        ("needs_no_transaction", "store is POSTGRESQL and has_postgresql_transaction(self.connection)", "True"),
-        ("claims_first_name_only", "self.claims, Frame())", "self.claims[:1], Frame())"),
+        ("needs_no_transaction", "not has_postgresql_transaction(self.connection)", "False"),
+        ("claims_first_name_only", "execute, self.claims, mark", "execute, self.claims[:1], mark"),
         ("writer_only_checks", 'token, mode == "shared")', "token, True)"),
     ],
     "_fence_sending.py": [
-        ("accepts_stale_token", "await _explain(POSTGRESQL, execute, suspects, error, limit_ms)", "return True"),
+        ("accepts_stale_token", "await _explain(POSTGRESQL, execute, suspects, error, limit_ms)", "return"),
     ],
 }
 

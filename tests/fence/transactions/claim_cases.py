@@ -2,12 +2,16 @@
 import contextlib
 import time
 
-import databases
 from rig import wait_for
 
 BLOCKED = "fence BLOCKED"
 REMEDIES = {"postgresql": "set_idle_timeout", "mysql": "idle_transaction_timeout.*wait_timeout",
             "sqlite": "End the process", "h2": "LOCK_TIMEOUT"}
+
+
+def no_kit(store: str) -> str:
+    more = {"postgresql": r"\. Guards may be missing too: .*", "mysql": ", and grant .* EXECUTE on fencelock_claim_locks"}.get(store, "")
+    return f".* is older than this package: .*`fencelock fence {store}`{more}"
 
 
 class Blocking:
@@ -94,8 +98,7 @@ class ClaimCases(Blocking):
         with self.connected_to("bare"):
             self.transaction()
             self.expect("fence NO_KIT", "claim", "a", "")
-            guards = r"\. Guards may be missing too: .*" * (self.database.name == "postgresql")
-            self.expect(f".*`fencelock fence {self.database.name}`{guards}", "last_refusal")
+            self.expect(no_kit(self.database.name), "last_refusal")
             self.expect("thrown", "throw")
 
     def test_each_kind_of_lock_is_claimed_by_its_mode(self):
@@ -142,8 +145,7 @@ class ClaimCases(Blocking):
             with self.paused_holder(f"{self.name}/y"):
                 self.transaction()
                 self.expect(BLOCKED, "claim", "x,y,z", 50)
-                others = ".*" * databases.HAS_RELEASED_KITS  # with which the error lists all three
-                self.expect(f"{others}{self.name}/y{others}: the claim timed out.*", "last_refusal")
+                self.expect(f"{self.name}/y: the claim timed out.*", "last_refusal")
                 self.expect("thrown", "throw")
         self.database.claim(f"{self.name}/y", 6)
         self.transaction()
@@ -169,6 +171,107 @@ class ClaimCases(Blocking):
             if self.database.name == "mysql":  # a session runs no statement without its claim
                 self.expect(BLOCKED if self.driver.startswith("sqlalchemy") else "777000", "read", show)
             self.expect("thrown", "throw")
+
+
+class SetCases:
+    """For the databases whose kit takes a list."""
+
+    def grant_names(self, count: int, token: int = 5) -> str:
+        for number in range(count):
+            self.player.ask("grant", f"name{number}", f"{self.name}/{number}", token)
+        return ",".join(f"name{number}" for number in range(count))
+
+    def statements_of_claim(self, keys: str) -> int:
+        """Includes the statements inside the kit. PostgreSQL counts only those that write."""
+        self.expect("working", "transaction")
+        before = self.statements_in_mysql() if self.database.name == "mysql" else 0
+        self.expect("ok", "claim", keys, "")
+        if self.database.name == "mysql":
+            count = self.statements_in_mysql() - before
+        else:
+            self.insert(1)
+            count = int(self.player.ask("read", "SELECT CAST(CAST(cmin AS text) AS int) FROM payment"))
+        self.expect("thrown", "throw")
+        return count
+
+    def statements_in_mysql(self) -> int:
+        with self.database.connection.cursor() as cursor:
+            cursor.execute("SHOW GLOBAL STATUS WHERE variable_name IN ('Com_insert', 'Com_insert_select', 'Com_update')")
+            return sum(int(value) for _, value in cursor.fetchall())
+
+    def test_the_number_of_statements_does_not_depend_on_the_number_of_names(self) -> None:
+        few, many = (self.statements_of_claim(self.grant_names(count)) for count in (2, 64))
+        self.assertGreater(few, 0)
+        self.assertEqual(many, few)
+
+    def test_a_name_can_be_listed_twice(self) -> None:
+        self.expect("working", "transaction")
+        self.expect("ok", "claim", f"a,{self.grant_names(1)},a", "")
+        self.expect("ok", "return")
+        self.assert_highest(self.name, self.token)
+
+    def test_names_that_look_like_parts_of_an_array_arrive_unchanged(self) -> None:
+        names = ["NULL", " a ", "b,c", '"', "\\", '{"d","e"}', "ü\\\""]
+        for number, name in enumerate(names):
+            self.player.ask("grant", number, name, 7)
+        self.expect("working", "transaction")
+        self.expect("ok", "claim", ",".join(map(str, range(len(names)))), "")
+        self.expect("ok", "return")
+        for name in names:
+            self.assert_highest(name, 7)
+
+
+class SnapshotCases(SetCases, Blocking):
+    """On MariaDB and MySQL, where a transaction's first plain read takes its snapshot."""
+
+    def test_a_claim_takes_no_snapshot(self) -> None:
+        both = self.grant_names(2)
+        beginnings = [[("claim", both, "")]]
+        if self.database.is_mariadb:
+            beginnings += [[("claim", "name0", ""), ("claim", "name1", "")],
+                           [("sql", "UPDATE invoice SET paid = true"), ("claim", "name0", "")]]
+        for number in range(2):
+            self.database.claim(f"{self.name}/{number}", 1)
+        for payments, commands in enumerate(beginnings, start=1):
+            self.expect("working", "transaction")
+            for command in commands:
+                self.expect("ok", *command)
+            self.database.query("INSERT INTO payment VALUES (1)")
+            self.assertEqual(self.player.ask("read", "SELECT count(*) FROM payment"), str(payments), commands)
+            self.expect("thrown", "throw")
+
+    def test_a_program_that_ignores_a_refusal_never_commits_only_its_later_writes(self) -> None:
+        for other_token in 4, 6:  # The snapshot is outdated, and then the token is stale as well.
+            self.player.open(self.driver, self.database)  # A session would repeat its earlier claim.
+            self.database.reset()
+            key = self.grant_names(1)
+            self.expect("working", "transaction")
+            self.insert(1)
+            self.expect("1", "read", "SELECT count(*) FROM payment")
+            self.expect("ok", "sql", "SAVEPOINT item")
+            self.database.claim(f"{self.name}/0", other_token)
+            self.player.ask("claim", key, "")
+            self.player.ask("sql", "ROLLBACK TO SAVEPOINT item")
+            answers = self.player.ask("sql", "INSERT INTO payment VALUES (2)"), self.player.ask("return")
+            if answers == ("ok", "ok"):
+                self.assert_payments(1, 2)
+            else:
+                self.assertNotIn(2, self.database.payments(), answers)
+            if self.driver == "spring" and answers[1] == "ok":
+                self.assertIn(1, self.database.payments())
+
+
+class OutdatedKitCases:
+    def tearDown(self) -> None:
+        """No fence works with this kit."""
+
+    def test_both_calls_say_that_the_kit_is_outdated(self) -> None:
+        self.expect("fence NO_KIT", "fenced", "a", "")
+        self.expect(no_kit(self.database.name), "last_refusal")
+        self.expect("working", "transaction")
+        self.expect("fence NO_KIT", "claim", "a", "")
+        self.expect(no_kit(self.database.name), "last_refusal")
+        self.expect("thrown", "throw")
 
 
 class LimitCases(Blocking):

@@ -13,8 +13,8 @@ from fence.stores.mysql_servers import CurrentMariaDB, MySQL
 from releases import released
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-HAS_RELEASED_KITS = bool(os.environ.get("RELEASED_KITS"))
-KITS = pathlib.Path(released.source(released.commits()[-1]) if HAS_RELEASED_KITS else ROOT, "fence")
+OUTDATED_RELEASE = "81c6e1dd"  # the last release whose kits the packages refuse
+KITS = pathlib.Path(released.source(OUTDATED_RELEASE) if os.environ.get("OUTDATED_KITS") else ROOT, "fence")
 MYSQL_SERVERS = {"mariadb": MariaDB, "current_mariadb": CurrentMariaDB, "mysql": MySQL}
 
 
@@ -79,7 +79,9 @@ def mysql():
         server.sql("CREATE DATABASE bare")
         connection = pymysql.connect(unix_socket=server.socket, user="root", database="payouts", autocommit=True,
                                      init_command="SET innodb_lock_wait_timeout = 0")
-        yield Database("mysql", server.port, connection, "CALL fencelock_claim(%s, %s)")
+        database = Database("mysql", server.port, connection, "CALL fencelock_claim(%s, %s)")
+        database.is_mariadb = "MariaDB" in connection.get_server_info()
+        yield database
 
 
 @contextlib.contextmanager

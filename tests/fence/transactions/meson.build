@@ -50,23 +50,19 @@ foreach language, player : players + {
         env: python_environment + node_environment,
         depends: [player[1], fencelock_tool, fencelockd],
         suite: 'fence', timeout: 300)
-    test('pgpool_' + language, python,
-        args: [files('play.py'), 'pgpool', language, player[0]],
-        env: python_environment + node_environment,
-        depends: [player[1], fencelock_tool, fencelockd],
-        suite: ['fence', 'long'], timeout: 300)
-    test('released_kits_' + language, python,
-        args: [files('play.py'), 'plain', language, player[0]],
-        env: python_environment + node_environment + {'RELEASED_KITS': '1'},
+    foreach pooler : ['pgpool', 'pgbouncer']
+        test(pooler + '_' + language, python,
+            args: [files('play.py'), pooler, language, player[0]],
+            env: python_environment + node_environment,
+            depends: [player[1], fencelock_tool, fencelockd],
+            suite: ['fence', 'long'], timeout: 300)
+    endforeach
+    test('outdated_kits_' + language, python,
+        args: [files('play.py'), 'outdated', language, player[0]],
+        env: python_environment + node_environment + {'OUTDATED_KITS': '1'},
         depends: [player[1], fencelock_tool, fencelockd],
         suite: ['fence', 'long'], timeout: 300)
 endforeach
-
-test('pgbouncer_node', python,
-    args: [files('play.py'), 'pgbouncer', 'node', 'node', files('node/player.js')],
-    env: python_environment + node_environment,
-    depends: [node_installed, fencelock_tool, fencelockd],
-    suite: ['fence', 'long'], timeout: 300)
 
 # The other servers that speak MySQL's protocol.
 foreach server, languages : {'mysql': ['python', 'go'], 'current_mariadb': ['python']}

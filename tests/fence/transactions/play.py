@@ -1,11 +1,11 @@
 """Plays cases.py and the page's examples through each driver of a language, with real databases and locks.
 
-    play.py fenced|claim|plain|trips|pgpool|pgbouncer LANGUAGE COMMAND...
+    play.py fenced|claim|plain|outdated|trips|pgpool|pgbouncer LANGUAGE COMMAND...
 
 `claim` plays claim_cases.py instead, and `plain` its quick cases without a framework, and loss_cases.py. `trips` plays
 round_trips.py, and `pgpool` plays behind_pgpool.py. `pgbouncer` plays its fenced cases behind PgBouncer.
 The command starts the language's player; ONLY=TEXT selects tests by name.
-MYSQL_SERVER chooses among those of databases.py. RELEASED_KITS=1 loads the kits of the last release.
+MYSQL_SERVER chooses among those of databases.py. `outdated` needs OUTDATED_KITS=1, which loads the kits of 0.13.0.
 
 A player reads lines of fields with tabs between them, and answers each with one line:
 
@@ -65,6 +65,7 @@ import session_cases
 from rig import Bed, Redis, tool, wait_for, within
 
 STORE_CASES = {"postgresql": cases.PostgresqlCases, "mysql": cases.MysqlCases, "sqlite": cases.SqliteCases}
+CLAIM_CASES = {"postgresql": [claim_cases.SetCases], "mysql": [claim_cases.SnapshotCases]}
 
 
 class Player:
@@ -229,7 +230,7 @@ def fenced_plan(language):
 def claim_plan(language):
     for driver, names, examples in plans.of(language).CLAIMING:
         for name in names:
-            bases = [claim_cases.ClaimCases]
+            bases = [claim_cases.ClaimCases, *CLAIM_CASES.get(name, [])]
             if name == "postgresql":
                 bases += [claim_cases.LimitCases] + [claim_cases.DjangoCases] * (driver == "django")
             yield driver, name, bases, examples * (name == "postgresql")
@@ -238,9 +239,15 @@ def claim_plan(language):
 def plain_plan(language):
     for driver, names in plans.of(language).PLAIN:
         for name in names:
-            yield driver, name, [claim_cases.ClaimCases] + [Mysql2] * (driver == "mysql2/connection"), []
+            bases = [claim_cases.ClaimCases, *CLAIM_CASES.get(name, [])]
+            yield driver, name, bases + [Mysql2] * (driver == "mysql2/connection"), []
     driver, (name, *_) = plans.of(language).PLAIN[0]
     yield driver, name, [loss_cases.LossCases], []
+
+
+def outdated_plan(language):
+    for driver, name in plans.of(language).ROUND_TRIPS:
+        yield driver, name, [claim_cases.OutdatedKitCases], []
 
 
 def trips_plan(language):
@@ -275,8 +282,8 @@ def suite_of(plan, language, stores, **shared):
 
 
 def main(part, language, *command):
-    plan = {"fenced": fenced_plan, "claim": claim_plan, "plain": plain_plan, "trips": trips_plan,
-            "pgpool": pgpool_plan, "pgbouncer": pgbouncer_plan}[part]
+    plan = {"fenced": fenced_plan, "claim": claim_plan, "plain": plain_plan, "outdated": outdated_plan,
+            "trips": trips_plan, "pgpool": pgpool_plan, "pgbouncer": pgbouncer_plan}[part]
     with contextlib.ExitStack() as stack:
         cluster, redis = stack.enter_context(Bed(nodes=1)), stack.enter_context(Redis())
         cluster.tool("run", "first", "--", "true", check=True)  # uses up token 1: assert_highest() needs a lower one
