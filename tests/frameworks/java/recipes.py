@@ -36,7 +36,7 @@ def payments():
         "spring cached": replaced(spring, {"SpringFence.fence(": "claimWithoutClearing("}),
         "spring attempt": attempt,
         "retry template": retry_template,
-        "transfer": replaced(transfers.transfer("java"), of_library),
+        "transfer": replaced(transfers.transfer("java"), {"(both)": "(Fence.of(both))"} | of_library),
         "job": replaced(transfers.job("java"), of_library),
         "jpa": jpa,
         "jpa unclaimed": replaced(jpa, {"entities.unwrap(Session.class).doWork(Fence.of(lock)::claim);": ""}),

@@ -2,6 +2,7 @@ package shop;
 
 import dev.fencelock.Client;
 import dev.fencelock.Fence;
+import dev.fencelock.FenceStore;
 import dev.fencelock.Lock;
 import dev.fencelock.spring.SpringFence;
 import java.sql.Connection;
@@ -20,7 +21,7 @@ class Transfer extends Payment {
 
     final Client client = Shop.bean(Client.class);
     final boolean isJob;
-    Consumer<Lock> claim = SpringFence::fence;
+    Consumer<Fence> claim = SpringFence::fence;
 
     Transfer(String library, String invoiceId, String mode, boolean isJob) {
         super(library, invoiceId, mode);
@@ -55,7 +56,7 @@ class Transfer extends Payment {
 
     void transact(Consumer<TransactionStatus> work) {
         if (mode.equals("cached"))
-            claim = this::claimWithoutClearing;
+            claim = fence -> fence.claim(jdbc::execute, FenceStore.POSTGRESQL); // This clears no cache.
         switch (library) {
             case "Hibernate" -> transactWithJpa(work);
             case "PlainJdbc" -> transactWithJdbc(work);
@@ -67,7 +68,7 @@ class Transfer extends Payment {
         try (var fresh = factory.createEntityManager()) {
             if (!mode.equals("cached"))
                 entities = fresh;
-            claim = lock -> entities.unwrap(Session.class).doWork(Fence.of(lock)::claim);
+            claim = fence -> entities.unwrap(Session.class).doWork(fence::claim);
             entities.getTransaction().begin();
             work.accept(null);
             entities.getTransaction().commit();
@@ -78,7 +79,7 @@ class Transfer extends Payment {
         try (Connection connection = dataSource.getConnection()) {
             connection.setAutoCommit(false);
             jdbc = new JdbcTemplate(new SingleConnectionDataSource(connection, true));
-            claim = lock -> Fence.of(lock).claim(connection);
+            claim = fence -> fence.claim(connection);
             work.accept(null);
             connection.commit();
         } catch (SQLException error) {
