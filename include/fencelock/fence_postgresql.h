@@ -10,7 +10,7 @@
  * the transaction back. Returns 0, or fills `error` (NULL is allowed) and returns
  *   FL_E_STALE        a higher token was seen: acquire the lock again
  *   FL_E_NOT_FOUND    the token was not claimed first: a bug in the caller
- *   FL_E_INVALID      no resource, a token of 0, or a check outside a transaction
+ *   FL_E_INVALID      no resource, a token of 0, or no open transaction
  *   FL_E_CONFLICT     serialization failure or deadlock: retry the transaction
  *   FL_E_UNREACHABLE  the connection is broken: the transaction's outcome is unknown
  *   FL_E_INTERNAL     any other error of the server; is fence/postgresql.sql loaded? */
@@ -51,6 +51,12 @@ static inline int fl_pq__call(PGconn *db, const char *sql, const char *resource,
     if (error == NULL)
         error = &ignored;
     memset(error, 0, sizeof *error);
+    if (PQtransactionStatus(db) == PQTRANS_IDLE) {
+        snprintf(error->reason, sizeof error->reason, "NO_TRANSACTION");
+        snprintf(error->message, sizeof error->message,
+                 "a claim or check outside a transaction protects nothing: run BEGIN first");
+        return error->code = FL_E_INVALID;
+    }
     snprintf(number, sizeof number, "%" PRIu64, token);
     values[1] = number;
     result = PQexecParams(db, sql, 2, NULL, values, NULL, NULL, 0);
@@ -67,49 +73,25 @@ static inline int fl_pq__call(PGconn *db, const char *sql, const char *resource,
     return error->code;
 }
 
-static inline int fl_pq__check(PGconn *db, const char *sql, const char *resource, uint64_t token,
-                               struct fl_error_info *error)
-{
-    int r = fl_pq__call(db, sql, resource, token, error);
-
-    if (r != 0 || PQtransactionStatus(db) != PQTRANS_IDLE)
-        return r;
-    if (error != NULL) {
-        error->code = FL_E_INVALID;
-        snprintf(error->reason, sizeof error->reason, "NO_TRANSACTION");
-        snprintf(error->message, sizeof error->message,
-                 "a check outside a transaction protects nothing: run BEGIN first");
-    }
-    return FL_E_INVALID;
-}
-
-/* Call it once per lock, before the first read of protected data. Outside a transaction it stores
- * the token, and warns on stderr. */
+/* Call it once per lock, before the first read of protected data. */
 static inline int fl_pq_claim(PGconn *db, const char *resource, uint64_t token,
                               struct fl_error_info *error)
 {
-    int r = fl_pq__call(db, "SELECT fencelock.claim($1, $2::bigint)", resource, token, error);
-
-    if (r == 0 && PQtransactionStatus(db) == PQTRANS_IDLE)
-        fputs("fencelock: warning: a claim outside a transaction protects no later write: run "
-              "BEGIN first, or check in the transaction of each write\n",
-              stderr);
-    return r;
+    return fl_pq__call(db, "SELECT fencelock.claim($1, $2::bigint)", resource, token, error);
 }
 
 /* For later transactions of the same holder. */
 static inline int fl_pq_check(PGconn *db, const char *resource, uint64_t token,
                               struct fl_error_info *error)
 {
-    return fl_pq__check(db, "SELECT fencelock.\"check\"($1, $2::bigint)", resource, token, error);
+    return fl_pq__call(db, "SELECT fencelock.\"check\"($1, $2::bigint)", resource, token, error);
 }
 
 /* For shared holders: fails if a writer has claimed the resource since. Claims nothing. */
 static inline int fl_pq_check_shared(PGconn *db, const char *resource, uint64_t token,
                                      struct fl_error_info *error)
 {
-    return fl_pq__check(db, "SELECT fencelock.check_shared($1, $2::bigint)", resource, token,
-                        error);
+    return fl_pq__call(db, "SELECT fencelock.check_shared($1, $2::bigint)", resource, token, error);
 }
 
 static inline int fl_pq__step(void *db, const char *resource, uint64_t token, bool is_shared,
@@ -117,8 +99,7 @@ static inline int fl_pq__step(void *db, const char *resource, uint64_t token, bo
 {
     if (is_shared)
         return fl_pq_check_shared((PGconn *)db, resource, token, error);
-    return fl_pq__check((PGconn *)db, "SELECT fencelock.claim($1, $2::bigint)", resource, token,
-                        error);
+    return fl_pq_claim((PGconn *)db, resource, token, error);
 }
 
 /* Fences any strict lock: each name by its mode, and slots (fl_lock_fence()). Call it first in each

@@ -10,7 +10,7 @@
  * allowed) and returns
  *   FL_E_STALE      a higher token was seen: acquire the lock again
  *   FL_E_NOT_FOUND  the token was not claimed first: a bug in the caller
- *   FL_E_INVALID    no resource, a token of 0, or a check outside a transaction
+ *   FL_E_INVALID    no resource, a token of 0, or no open transaction
  *   FL_E_CONFLICT   the database is locked (SQLITE_BUSY): retry the transaction
  *   FL_E_INTERNAL   any other error of SQLite; is fence/sqlite.sql loaded? */
 #ifndef FENCELOCK_FENCE_SQLITE_H
@@ -38,11 +38,19 @@ static inline int fl_sqlite__insert(sqlite3 *db, const char *sql, const char *re
 {
     sqlite3_stmt *statement = NULL;
     struct fl_error_info ignored;
-    int r = sqlite3_prepare_v2(db, sql, -1, &statement, NULL);
+    int r;
 
     if (error == NULL)
         error = &ignored;
     memset(error, 0, sizeof *error);
+    if (sqlite3_get_autocommit(db)) {
+        snprintf(error->reason, sizeof error->reason, "NO_TRANSACTION");
+        snprintf(
+            error->message, sizeof error->message,
+            "a claim or check outside a transaction protects nothing: run BEGIN IMMEDIATE first");
+        return error->code = FL_E_INVALID;
+    }
+    r = sqlite3_prepare_v2(db, sql, -1, &statement, NULL);
     if (r == SQLITE_OK)
         r = sqlite3_bind_text(statement, 1, resource, -1, SQLITE_TRANSIENT);
     if (r == SQLITE_OK)
@@ -61,43 +69,20 @@ static inline int fl_sqlite__insert(sqlite3 *db, const char *sql, const char *re
     return error->code;
 }
 
-/* Call it once per lock, before the first read of protected data. Outside a transaction it stores
- * the token, and warns on stderr. */
+/* Call it once per lock, before the first read of protected data. */
 static inline int fl_sqlite_claim(sqlite3 *db, const char *resource, uint64_t token,
                                   struct fl_error_info *error)
 {
-    int r =
-        fl_sqlite__insert(db, "INSERT INTO fencelock_claim VALUES (?, ?)", resource, token, error);
-
-    if (r == 0 && sqlite3_get_autocommit(db))
-        fputs("fencelock: warning: a claim outside a transaction protects no later write: run "
-              "BEGIN IMMEDIATE first, or check in the transaction of each write\n",
-              stderr);
-    return r;
-}
-
-static inline int fl_sqlite__check(sqlite3 *db, const char *sql, const char *resource,
-                                   uint64_t token, struct fl_error_info *error)
-{
-    int r = fl_sqlite__insert(db, sql, resource, token, error);
-
-    if (r != 0 || !sqlite3_get_autocommit(db))
-        return r;
-    if (error != NULL) {
-        error->code = FL_E_INVALID;
-        snprintf(error->reason, sizeof error->reason, "NO_TRANSACTION");
-        snprintf(error->message, sizeof error->message,
-                 "a check outside a transaction protects nothing: run BEGIN IMMEDIATE first");
-    }
-    return FL_E_INVALID;
+    return fl_sqlite__insert(db, "INSERT INTO fencelock_claim VALUES (?, ?)", resource, token,
+                             error);
 }
 
 /* For later transactions of the same holder. */
 static inline int fl_sqlite_check(sqlite3 *db, const char *resource, uint64_t token,
                                   struct fl_error_info *error)
 {
-    return fl_sqlite__check(db, "INSERT INTO fencelock_check VALUES (?, ?)", resource, token,
-                            error);
+    return fl_sqlite__insert(db, "INSERT INTO fencelock_check VALUES (?, ?)", resource, token,
+                             error);
 }
 
 static inline int fl_sqlite__step(void *db, const char *resource, uint64_t token, bool is_shared,
@@ -107,7 +92,7 @@ static inline int fl_sqlite__step(void *db, const char *resource, uint64_t token
                                   "WHERE resource IN (?1, CAST(?1 AS BLOB)) AND token > ?2"
                                 : "INSERT INTO fencelock_claim VALUES (?, ?)";
 
-    return fl_sqlite__check((sqlite3 *)db, sql, resource, token, error);
+    return fl_sqlite__insert((sqlite3 *)db, sql, resource, token, error);
 }
 
 /* Fences any strict lock: each name by its mode, and slots (fl_lock_fence()). Call it first in each

@@ -9,11 +9,10 @@ FENCES = os.path.join(ROOT, "fence")
 
 
 def fails(*arguments):
-    """Of the claims that pass, two are outside a transaction, and one is inside."""
     with throw_away_node() as endpoints:
         done = run(sys.argv[1], *arguments, env=environment(ENDPOINTS=endpoints), code=None)
     print(done.stdout + done.stderr)
-    return done.returncode != 0 or done.stderr.count("warning: a claim outside a transaction") != 2
+    return done.returncode != 0
 
 
 failed = fails("sqlite", os.path.join(FENCES, "sqlite.sql"))

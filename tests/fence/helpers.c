@@ -133,27 +133,41 @@ static void try_sqlite(const char *fence)
                     SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI, NULL);
     sqlite3_open_v2("file:helpers?mode=memory&cache=shared", &other,
                     SQLITE_OPEN_READWRITE | SQLITE_OPEN_URI, NULL);
+    exec_or_die(db, "BEGIN IMMEDIATE");
     expect("no fence", fl_sqlite_claim(db, "r", 1, &error), FL_E_INTERNAL, &error);
+    exec_or_die(db, "ROLLBACK");
     exec_or_die(db, read_file(fence));
+    expect("claim in autocommit", fl_sqlite_claim(db, "r", 5, &error), FL_E_INVALID, &error);
+    exec_or_die(db, "BEGIN IMMEDIATE");
     expect("unclaimed", fl_sqlite_check(db, "r", 5, &error), FL_E_NOT_FOUND, &error);
     expect("claim", fl_sqlite_claim(db, "r", 5, &error), 0, &error);
+    exec_or_die(db, "COMMIT");
     expect("check in autocommit", fl_sqlite_check(db, "r", 5, &error), FL_E_INVALID, &error);
     exec_or_die(db, "BEGIN IMMEDIATE");
     expect("check", fl_sqlite_check(db, "r", 5, &error), 0, &error);
     expect("equal", fl_sqlite_claim(db, "r", 5, &error), 0, &error);
-    exec_or_die(db, "COMMIT");
     expect("stale claim", fl_sqlite_claim(db, "r", 4, &error), FL_E_STALE, &error);
     expect("stale check", fl_sqlite_check(db, "r", 4, &error), FL_E_STALE, &error);
     expect("nonsense", fl_sqlite_claim(db, "r", 0, &error), FL_E_INVALID, &error);
     expect("no resource", fl_sqlite_claim(db, NULL, 9, &error), FL_E_INVALID, &error);
-    exec_or_die(db, "BEGIN IMMEDIATE");
+    exec_or_die(other, "BEGIN");
     expect("beside a writer", fl_sqlite_claim(other, "r", 6, &error), FL_E_CONFLICT, &error);
     exec_or_die(db, "ROLLBACK");
     fl_sqlite_claim(other, "r", 6, NULL);
+    exec_or_die(other, "COMMIT");
+    exec_or_die(db, "BEGIN IMMEDIATE");
     expect("the older one then", fl_sqlite_check(db, "r", 5, &error), FL_E_STALE, &error);
+    exec_or_die(db, "ROLLBACK");
     try_sqlite_set(db);
     sqlite3_close(other);
     sqlite3_close(db);
+}
+
+/* Ends the open transaction, which may have failed, and begins the next. */
+static PGconn *begin_again(PGconn *db)
+{
+    PQclear(PQexec(db, "COMMIT; BEGIN"));
+    return db;
 }
 
 static void try_postgresql(const char *conninfo)
@@ -167,23 +181,26 @@ static void try_postgresql(const char *conninfo)
     }
     PQclear(PQexec(db, "DELETE FROM fencelock.fence"));
     try_postgresql_set(db);
+    expect("claim in autocommit", fl_pq_claim(db, "r", 5, &error), FL_E_INVALID, &error);
+    PQclear(PQexec(db, "BEGIN"));
     expect("unclaimed", fl_pq_check(db, "r", 5, &error), FL_E_NOT_FOUND, &error);
-    expect("claim", fl_pq_claim(db, "r", 5, &error), 0, &error);
+    expect("claim", fl_pq_claim(begin_again(db), "r", 5, &error), 0, &error);
+    PQclear(PQexec(db, "COMMIT"));
     expect("check in autocommit", fl_pq_check(db, "r", 5, &error), FL_E_INVALID, &error);
     expect("reader in autocommit", fl_pq_check_shared(db, "r", 6, &error), FL_E_INVALID, &error);
     PQclear(PQexec(db, "BEGIN"));
     expect("check", fl_pq_check(db, "r", 5, &error), 0, &error);
     expect("equal", fl_pq_claim(db, "r", 5, &error), 0, &error);
     expect("reader", fl_pq_check_shared(db, "r", 6, &error), 0, &error);
-    PQclear(PQexec(db, "COMMIT"));
-    expect("stale claim", fl_pq_claim(db, "r", 4, &error), FL_E_STALE, &error);
-    expect("stale check", fl_pq_check(db, "r", 4, &error), FL_E_STALE, &error);
-    expect("stale reader", fl_pq_check_shared(db, "r", 4, &error), FL_E_STALE, &error);
-    expect("nonsense", fl_pq_claim(db, "r", 0, &error), FL_E_INVALID, &error);
-    expect("no resource", fl_pq_claim(db, NULL, 9, &error), FL_E_INVALID, &error);
+    expect("stale claim", fl_pq_claim(begin_again(db), "r", 4, &error), FL_E_STALE, &error);
+    expect("stale check", fl_pq_check(begin_again(db), "r", 4, &error), FL_E_STALE, &error);
+    expect("stale reader", fl_pq_check_shared(begin_again(db), "r", 4, &error), FL_E_STALE, &error);
+    expect("nonsense", fl_pq_claim(begin_again(db), "r", 0, &error), FL_E_INVALID, &error);
+    expect("no resource", fl_pq_claim(begin_again(db), NULL, 9, &error), FL_E_INVALID, &error);
     PQclear(PQexec(other, "BEGIN ISOLATION LEVEL SERIALIZABLE"));
     PQclear(PQexec(other, "SELECT count(*) FROM fencelock.fence"));
-    fl_pq_claim(db, "r", 7, NULL);
+    fl_pq_claim(begin_again(db), "r", 7, NULL);
+    begin_again(db);
     expect("an older snapshot", fl_pq_claim(other, "r", 8, &error), FL_E_CONFLICT, &error);
     PQclear(PQexec(other, "ROLLBACK"));
     PQclear(PQexec(other, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> "
