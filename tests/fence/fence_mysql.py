@@ -24,7 +24,7 @@ class FenceTest(sql_fence.SqlFence, unittest.TestCase):
         for level in ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"):
             for how in ("claim", "check"):
                 self.server.sql(f"""DELETE FROM fencelock_fence; DROP TABLE IF EXISTS payment;
-                    CREATE TABLE payment (token BIGINT) ENGINE = InnoDB; {self.call('claim', 1)}""")
+                    CREATE TABLE payment (token BIGINT) ENGINE = InnoDB; BEGIN; {self.call('claim', 1)}; COMMIT""")
                 old, new = self.server.session(), self.server.session()
                 old.run(f"BEGIN; {self.call(how, 1)}; INSERT INTO payment VALUES (1);")
                 new.send(f"""SET TRANSACTION ISOLATION LEVEL {level}; BEGIN; {self.call('claim', 2)};
@@ -42,18 +42,18 @@ class FenceTest(sql_fence.SqlFence, unittest.TestCase):
             self.skipTest("this server has no innodb_snapshot_isolation")
         session = self.server.session()
         self.addCleanup(session.close)
-        self.server.sql(self.call("claim", 1))
+        self.commit(self.call("claim", 1))
         for token, refusal in (1, "ERROR 32007"), (2, self.stale):
             session.run("SET innodb_snapshot_isolation = ON; BEGIN; SELECT paid FROM ledger;")
-            self.server.sql(self.call("claim", token))
+            self.commit(self.call("claim", token))
             self.assertIn(refusal, session.run(self.call("claim", 1) + ";"))
 
     def test_an_application_can_claim_but_not_lower_a_token(self):
         self.server.sql("""CREATE USER app@localhost; GRANT SELECT, UPDATE ON payouts.ledger TO app@localhost;
             GRANT EXECUTE ON PROCEDURE payouts.fencelock_claim TO app@localhost;
             GRANT EXECUTE ON PROCEDURE payouts.fencelock_check TO app@localhost""")
-        self.server.sql(f"{self.call('claim', 2)}; {self.call('check', 2)}", user="app")
-        self.assertIn(self.stale, self.server.sql(self.call("claim", 1), user="app", check=False).stderr)
+        self.commit(f"{self.call('claim', 2)}; {self.call('check', 2)}", user="app")
+        self.assertIn(self.stale, self.commit(self.call("claim", 1), user="app", check=False).stderr)
         lower = self.server.sql("UPDATE fencelock_fence SET token = 1", user="app", check=False)
         self.assertIn("denied", lower.stderr)
 

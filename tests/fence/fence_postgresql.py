@@ -58,7 +58,8 @@ class FenceTest(sql_fence.SqlFence, unittest.TestCase):
 
     def test_an_application_can_claim_but_not_lower_a_token(self):
         self.server.sql("""DROP OWNED BY payouts; DROP ROLE payouts""", check=False)
-        self.server.sql("CREATE ROLE payouts; GRANT USAGE ON SCHEMA fencelock TO payouts")
+        self.server.sql("""CREATE ROLE payouts; GRANT USAGE ON SCHEMA fencelock TO payouts;
+            GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA fencelock TO payouts""")
         self.server.sql("""SET ROLE payouts; SELECT fencelock.claim('inv', 2); SELECT fencelock."check"('inv', 2)""")
         lower = self.server.sql("SET ROLE payouts; UPDATE fencelock.fence SET token = 1", check=False)
         self.assertIn("42501", lower.stderr)

@@ -58,8 +58,11 @@ class SqlFence:
         """The statement for a claim or check."""
         return self.statement.format(how=how, resource=resource, token=token)
 
+    def commit(self, call, **options):
+        return self.server.sql(f"BEGIN; {call}; COMMIT;", **options)
+
     def try_call(self, how, token, resource="inv"):
-        return self.server.sql(self.call(how, token, resource), check=False)
+        return self.commit(self.call(how, token, resource), check=False)
 
     def pay(self, token, how="claim"):
         return self.server.sql(f"""BEGIN; {self.call(how, token)};
@@ -85,7 +88,7 @@ class SqlFence:
 
     def test_a_claim_rejects_a_stale_writer_before_the_new_holder_writes(self):
         self.assertEqual(self.pay(1).returncode, 0)
-        self.server.sql(self.call("claim", 2))  # the new holder has not written yet
+        self.commit(self.call("claim", 2))  # the new holder has not written yet
         for how in ("check", "claim"):
             self.assertIn(self.stale, self.pay(1, how).stderr)
         self.assertEqual(self.paid(), [1, 1])
@@ -104,28 +107,28 @@ class SqlFence:
         for how, resource, token in (("claim", "'inv'", 0), ("claim", "'inv'", -1), ("claim", "'inv'", "NULL"), ("claim", "NULL", 1),
                                      ("check", "'inv'", "NULL"), ("check_shared", "'inv'", "NULL")):
             call = self.call(how, token).replace("'inv'", resource)
-            self.assertNotEqual(self.server.sql(call, check=False).returncode, 0, call)
+            self.assertNotEqual(self.commit(call, check=False).returncode, 0, call)
 
     def test_resources_are_compared_byte_by_byte(self):
         for other in ("other", "INV", "ínv", "inv "):
-            self.server.sql(self.call("claim", 100, other))
+            self.commit(self.call("claim", 100, other))
         self.assertEqual(self.pay(1).returncode, 0)
 
     def test_a_newer_claim_waits_for_a_checked_write_and_not_the_reverse(self):
-        self.server.sql(self.call("claim", 1))
+        self.commit(self.call("claim", 1))
         old, new = self.server.session(), self.server.session()
         old.run(f"BEGIN; {self.call('check', 1)};")
         new.send(f"BEGIN; {self.call('claim', 2)}; UPDATE ledger SET paid = paid + 10; COMMIT;")
         self.await_one_waiter()
         old.run("UPDATE ledger SET paid = paid + 1; COMMIT;")  # checked before the claim, so it commits first
         new.wait()
-        self.assertIn(self.stale, old.run(f"{self.call('check', 1)};"))
+        self.assertIn(self.stale, old.run(f"BEGIN; {self.call('check', 1)};"))
         self.assertEqual(self.server.sql("SELECT paid FROM ledger").stdout.strip(), "11")
         old.close()
         new.close()
 
     def test_a_check_that_waited_for_a_newer_claim_is_refused(self):
-        self.server.sql(self.call("claim", 1))
+        self.commit(self.call("claim", 1))
         old, new = self.server.session(), self.server.session()
         new.run(f"BEGIN; {self.call('claim', 2)};")
         old.send(f"BEGIN; {self.call('check', 1)};")
@@ -137,25 +140,25 @@ class SqlFence:
 
     def test_each_slot_has_its_own_token_until_an_exclusive_claim(self):
         for slot_and_token in "1, 5", "0, 4", "0, 6", "1, 5":
-            self.server.sql(self.call("claim_slot", slot_and_token))
+            self.commit(self.call("claim_slot", slot_and_token))
         self.assertIn(self.stale, self.try_call("claim_slot", "0, 4").stderr)
-        self.assertIn(self.stale, self.server.sql(self.call("claim", 5).replace("',", "\x1f0',"), check=False).stderr)
+        self.assertIn(self.stale, self.commit(self.call("claim", 5).replace("',", "\x1f0',"), check=False).stderr)
         for slot in "-1", "NULL":
             self.assertIn("a slot from 0", self.try_call("claim_slot", f"{slot}, 9").stderr)
-        self.server.sql(self.call("claim", 7))
+        self.commit(self.call("claim", 7))
         self.assertIn(self.stale, self.try_call("claim_slot", "0, 6").stderr)
 
     def test_shared_holders_do_not_reject_each_other(self):
         for token in (5, 4, 6):
-            self.server.sql(self.call("check_shared", token))
-        self.server.sql(self.call("claim", 7))
+            self.commit(self.call("check_shared", token))
+        self.commit(self.call("claim", 7))
         self.assertIn(self.stale, self.try_call("check_shared", 6).stderr)
-        self.server.sql(self.call("check_shared", 8))
+        self.commit(self.call("check_shared", 8))
         self.assertEqual(self.pay(7, "check").returncode, 0)
 
         reader, writer = self.server.session(), self.server.session()
         reader.run(f"BEGIN; {self.call('check_shared', 8)};")
-        writer.send(f"{self.call('claim', 9)};")
+        writer.send(f"BEGIN; {self.call('claim', 9)}; COMMIT;")
         self.await_one_waiter()
         reader.run("COMMIT;")
         writer.wait()

@@ -14,9 +14,9 @@
 -- fencelock_claim() stores the token before anything is read, so a stale writer is rejected even
 -- when the new holder has not written yet. Later transactions of the same holder can use
 -- fencelock_check() instead. Both lock the resource's fence row until the transaction ends, so that
--- no newer claim can succeed between the check and the commit. With autocommit they protect
--- nothing. Both also change the row: Galera and Group Replication do not share locks between
--- servers, but of two transactions that change one row they commit only one.
+-- no newer claim can succeed between the check and the commit. Outside a transaction they would
+-- protect nothing, so they fail. Both also change the row: Galera and Group Replication do not share
+-- locks between servers, but of two transactions that change one row they commit only one.
 --
 -- At REPEATABLE READ, a transaction sees the database as of its first plain SELECT. If that snapshot
 -- lacks what the previous holder committed, a claim or check raises SQLSTATE 40001, error 32007:
@@ -346,21 +346,16 @@ BEGIN
     END IF;
 END //
 
--- Not an error: a program may only ask whether its token is current. A savepoint lasts exactly where
--- row locks do: in a transaction, and in a trigger.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_warn_of_autocommit */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_warn_of_autocommit() SQL SECURITY DEFINER
+-- Fails outside a transaction. A savepoint lasts exactly where row locks do: in a transaction, and in a trigger.
+/*!80000 DROP PROCEDURE IF EXISTS fencelock_require_transaction */ /*M! DO 0 */ //
+CREATE /*M! OR REPLACE */ PROCEDURE fencelock_require_transaction() SQL SECURITY DEFINER
 BEGIN
-    DECLARE has_committed BOOLEAN DEFAULT FALSE;
-    DECLARE CONTINUE HANDLER FOR 1305 SET has_committed = TRUE;
+    DECLARE EXIT HANDLER FOR 1305 SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32008,
+        MESSAGE_TEXT = 'fencelock: a claim or check outside a transaction protects nothing; START TRANSACTION first';
 
     IF @@autocommit /*M! AND NOT @@in_transaction */ THEN
         SAVEPOINT fencelock_probe;
         RELEASE SAVEPOINT fencelock_probe;
-    END IF;
-    IF has_committed THEN
-        SIGNAL SQLSTATE '01000' SET MYSQL_ERRNO = 32006,
-            MESSAGE_TEXT = 'fencelock: a check outside a transaction protects nothing; START TRANSACTION first';
     END IF;
 END //
 
@@ -420,10 +415,7 @@ BEGIN
     -- The rollback frees the gap if the transaction used no table before. A plain SELECT would lock
     -- no gap, but it would miss a claim that is not in its snapshot.
     IF seen IS NULL THEN
-        BEGIN
-            DECLARE CONTINUE HANDLER FOR 1305 BEGIN END; -- autocommit has no savepoints
-            ROLLBACK TO SAVEPOINT fencelock_reader;
-        END;
+        ROLLBACK TO SAVEPOINT fencelock_reader;
     END IF;
     IF seen > own_token THEN
         CALL fencelock_refuse(own_token, seen);
@@ -463,11 +455,7 @@ BEGIN
     END IF;
     IF latest IS NOT NULL THEN
         SELECT checks INTO visible FROM fencelock_fence WHERE resource = the_key;
-        BEGIN
-            -- Autocommit has no savepoints. It keeps no snapshot either, nor the lock between the two reads.
-            DECLARE CONTINUE HANDLER FOR 1305 SET visible = latest;
-            ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
-        END;
+        ROLLBACK TO SAVEPOINT fencelock_before_snapshot;
         IF latest <> IFNULL(visible, 0) THEN -- a row that only marks its name has no checks
             CALL fencelock_refuse_snapshot();
         END IF;
@@ -524,6 +512,7 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_claim(
 BEGIN
     DECLARE snapshot_test VARBINARY(8);
 
+    CALL fencelock_require_transaction();
     CALL fencelock_choose_snapshot_test(snapshot_test);
     CALL fencelock_enter(the_resource, new_token, FALSE, snapshot_test);
 END //
@@ -542,6 +531,7 @@ BEGIN
         CALL fencelock_refuse_snapshot();
     END;
 
+    CALL fencelock_require_transaction();
     CALL fencelock_alias(the_resource, the_alias);
     SAVEPOINT fencelock_before_check;
     SELECT token INTO seen FROM fencelock_fence WHERE resource = the_resource FOR UPDATE;
@@ -556,12 +546,8 @@ BEGIN
             MESSAGE_TEXT = 'fencelock: the token was not claimed; claim it before the first read';
     END IF;
     -- After these reads, the claim could not drop a snapshot that it takes.
-    BEGIN
-        DECLARE CONTINUE HANDLER FOR 1305 BEGIN END; -- autocommit has no savepoints
-        ROLLBACK TO SAVEPOINT fencelock_before_check;
-    END;
+    ROLLBACK TO SAVEPOINT fencelock_before_check;
     CALL fencelock_claim(the_resource, own_token);
-    CALL fencelock_warn_of_autocommit();
 END //
 
 -- For shared locks, where each holder has its own token: fails if a higher token was claimed, and
@@ -572,9 +558,9 @@ CREATE /*M! OR REPLACE */ PROCEDURE fencelock_check_shared(
 BEGIN
     DECLARE snapshot_test VARBINARY(8);
 
+    CALL fencelock_require_transaction();
     CALL fencelock_choose_snapshot_test(snapshot_test);
     CALL fencelock_enter(the_resource, own_token, TRUE, snapshot_test);
-    CALL fencelock_warn_of_autocommit();
 END //
 
 -- For counted locks: refuses the earlier holders of this slot, and fails after a later exclusive
@@ -591,6 +577,7 @@ BEGIN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32004,
             MESSAGE_TEXT = 'fencelock: the claim of a slot needs a resource of at most 505 bytes and a slot from 0';
     END IF;
+    CALL fencelock_require_transaction();
     CALL fencelock_choose_snapshot_test(snapshot_test);
     IF snapshot_test = 'compare' AND new_token > 0 THEN
         CALL fencelock_compare_snapshot(the_resource, new_token, TRUE, latest);
@@ -603,7 +590,6 @@ BEGIN
     END IF;
     CALL fencelock_enter(the_resource, new_token, TRUE, snapshot_test);
     CALL fencelock_enter(the_key, new_token, FALSE, snapshot_test);
-    CALL fencelock_warn_of_autocommit();
 END //
 
 -- A claim or shared check for a transaction that should survive the refusal of an outdated snapshot.
@@ -611,22 +597,8 @@ END //
 CREATE /*M! OR REPLACE */ PROCEDURE fencelock_join(
     the_resource VARBINARY(512), own_token BIGINT, is_shared BOOLEAN) SQL SECURITY DEFINER
 BEGIN
+    CALL fencelock_require_transaction();
     CALL fencelock_enter(the_resource, own_token, is_shared, 'compare');
-    IF is_shared THEN
-        CALL fencelock_warn_of_autocommit();
-    END IF;
-END //
-
--- Fails outside a transaction. For drivers that prepare each statement: MySQL cannot prepare
--- SAVEPOINT, with which the packages otherwise find that out.
-/*!80000 DROP PROCEDURE IF EXISTS fencelock_require_transaction */ /*M! DO 0 */ //
-CREATE /*M! OR REPLACE */ PROCEDURE fencelock_require_transaction() SQL SECURITY DEFINER
-BEGIN
-    DECLARE EXIT HANDLER FOR 1305 SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 32008,
-        MESSAGE_TEXT = 'fencelock: a claim outside a transaction protects nothing; START TRANSACTION first';
-
-    SAVEPOINT fencelock_probe;
-    RELEASE SAVEPOINT fencelock_probe;
 END //
 
 -- ---- The permits of an earlier kit ----

@@ -24,9 +24,11 @@
 -- changes nothing. add_guard() makes a table reject writes without a check, and set_idle_timeout()
 -- lets the server end the transaction of a paused holder.
 --
--- The functions run with the rights of their owner. Applications need USAGE on the schema and no
--- right on the table, so that they cannot lower a token: GRANT USAGE ON SCHEMA fencelock TO
--- payouts;
+-- The functions run with the rights of their owner. Applications need no right on the table, so they
+-- cannot lower a token. A role without the second grant can make shared checks, but cannot claim:
+--
+--     GRANT USAGE ON SCHEMA fencelock TO payouts;
+--     GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA fencelock TO payouts;
 
 DO $kit$
 DECLARE
@@ -545,6 +547,12 @@ IF NOT had_claim_set THEN
                                          ELSE 'REVOKE EXECUTE ON FUNCTION fencelock.claim_set FROM %s' END,
                        coalesce(item.grantee, 'PUBLIC'));
     END LOOP;
+END IF;
+
+-- Roles that only read, such as a backup's, have USAGE too, and could lock out the application with a high
+-- token. A later load keeps the rights as they are.
+IF cardinality(earlier_tables) = 0 THEN
+    REVOKE EXECUTE ON FUNCTION fencelock.claim, fencelock.claim_set, fencelock."check" FROM PUBLIC;
 END IF;
 
 -- The part of claim_all() that makes one claim or shared check at a time.
@@ -1161,7 +1169,8 @@ GRANT EXECUTE ON FUNCTION fencelock.column_names, fencelock.recorded_columns, fe
 --     SELECT fencelock.add_guard('report', 'INSERT OR DELETE', 'nightly-report');
 --
 -- This blocks the table's writers until the transaction ends, so guard one table per transaction. A
--- second call with the same writes and column replaces the guard, or locks nothing if it is unchanged.
+-- second call with the same arguments repairs the guard, or locks nothing if it is in order. With another
+-- resource, it fails.
 CREATE OR REPLACE FUNCTION fencelock.add_guard(guarded regclass, writes text, resource text,
                                                key_column text DEFAULT NULL) RETURNS text
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -1210,7 +1219,13 @@ BEGIN
         END IF;
         PERFORM pg_advisory_xact_lock(1717923427, guarded::int); -- "fenc" in ASCII
     END LOOP;
-    IF present.resource <> resource OR present.key_column <> key_column OR recorded <> columns THEN
+    IF present.resource <> resource THEN
+        RAISE EXCEPTION 'fencelock: % of % already has a guard for "%"', present.writes, guarded, present.resource
+            USING ERRCODE = 'duplicate_object',
+                  HINT = format('To replace it, first call fencelock.drop_guard(%L, %L). If a write needs both locks, '
+                             || 'create a second trigger that executes fencelock.guard().', guarded, guard);
+    END IF;
+    IF present.key_column <> key_column OR recorded <> columns THEN
         RAISE WARNING 'fencelock: the guard for "%" replaces the guard for "%" on % of %',
             resource, present.resource, present.writes, guarded
             USING HINT = 'If a write needs both locks, create a second trigger that executes fencelock.guard().';

@@ -24,6 +24,34 @@ class Loads(shop.Case):
             self.assert_fails("42501", self.app, statement)
         self.assertIn("must claim the lock", self.assert_fails("42501", self.app, "SELECT fencelock.bypass_guards()"))
 
+    def assert_cannot_claim(self, reader: shop.Session) -> None:
+        for call in ("claim('a', 9)", "check('a', 9)", "claim_slot('a', 0, 9)", "claim_set('{a}', '{9}')",
+                     "claim_all('{a}', '{9}')", "claim_all('{a,b}', '{9,9}', '{t,f}', 1)",
+                     "wait_by_name('a', 9, false)"):
+            self.assert_fails("42501", reader, "SELECT fencelock." + call)
+        reader("SELECT fencelock.check_shared('a', 9), fencelock.claim_all('{a,b}', '{9,9}', '{t,t}', 1)")
+
+    def test_a_role_that_may_only_read_makes_shared_checks_but_cannot_claim(self):
+        self.admin("CREATE ROLE analyst LOGIN IN ROLE pg_read_all_data")
+        for _ in "first load", "reload":
+            self.migrate(KIT)
+            self.assert_cannot_claim(self.connect("analyst"))
+
+    def test_an_upgrade_keeps_who_may_claim_and_the_documented_step_closes_it(self):
+        self.admin("CREATE ROLE auditor LOGIN IN ROLE pg_read_all_data")
+        auditor, claim_all = self.connect("auditor"), "SELECT fencelock.claim_all('{a}', '{9}')"
+        (step,) = texts.examples("Upgrade the kit", "sql", texts.MIGRATIONS)
+        for earlier in set(texts.released_kits("postgresql.sql")):
+            self.migrate(f"{earlier} GRANT USAGE ON SCHEMA fencelock TO payouts; {KIT}")
+            auditor(claim_all)
+            self.migrate(step + KIT)
+            self.assert_cannot_claim(auditor)
+            self.app(CLAIM + claim_all)
+            self.migrate("DROP SCHEMA fencelock CASCADE")
+        self.migrate(f"{KIT_0_5} {USAGE} REVOKE EXECUTE ON FUNCTION fencelock.claim FROM PUBLIC; {KIT}")
+        self.assert_fails("42501", auditor, claim_all)
+        self.app(claim_all)
+
     def test_a_failed_load_changes_nothing_and_has_an_exit_code(self):
         self.migrate("CREATE SCHEMA fencelock; CREATE FUNCTION fencelock.guard() RETURNS int RETURN 1")
         done = self.shell(COMMANDS.splitlines()[0])
@@ -106,12 +134,14 @@ class NewGuards(shop.Case):
         second.result()
         self.assertEqual(self.app(LIST), LISTED[1:])
 
-    def test_a_guard_for_another_lock_warns_that_it_replaces_the_first(self):
-        self.migrate(ACCOUNT_GUARD.replace("account/", "customer/"))
-        self.assertEqual(self.migrate.warnings, "")
+    def test_a_guard_for_another_lock_is_refused_until_the_first_is_dropped(self):
+        other = ACCOUNT_GUARD.replace("account/", "customer/")
         self.migrate(ACCOUNT_GUARD)
-        self.assertIn('"account/" replaces the guard for "customer/"', self.migrate.warnings)
+        refusal = self.assert_fails("42710", self.migrate, other)
+        self.assertIn('already has a guard for "account/"', refusal)
         self.assert_guarded()
+        self.migrate("SELECT " + re.search(r"fencelock.drop_guard\(.*?\)", refusal)[0] + ";" + other)
+        self.assert_fails("FL003", self.app, CLAIM + DEBIT)
 
 
 class Upgrades(shop.Case):

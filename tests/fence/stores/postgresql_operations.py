@@ -63,7 +63,7 @@ class Copies(shop.Case):
         self.owner(SWAP)
         self.assert_fails("FL003", self.copy, DEBIT)
 
-    def test_a_role_that_reads_only_public_needs_a_grant_to_dump_and_can_then_claim(self):
+    def test_a_role_that_reads_only_public_needs_a_grant_to_dump_and_still_cannot_claim(self):
         for grants in shop.BACKUP_GRANTS, "RESET ROLE; GRANT pg_read_all_data TO backup;":
             self.begin_again()
             self.admin("CREATE ROLE backup LOGIN; GRANT SELECT ON ALL TABLES IN SCHEMA public TO backup")
@@ -74,8 +74,7 @@ class Copies(shop.Case):
             self.addCleanup(self.connect("fencelock", "restored"), "DROP OWNED BY backup")
             self.assert_fails("FL001", self.copy, STALE_CLAIM)
             self.assert_guarded(app=self.copy)
-            self.connect("backup")(CLAIM.replace("5", "6"))
-            self.assert_fails("FL001", self.app, CLAIM)
+            self.assert_fails("42501", self.connect("backup"), CLAIM.replace("5", "6"))
 
     def test_a_dump_of_both_schemas_keeps_tokens_and_guards(self):
         self.succeed("pg_dump -n public -n fencelock shop | psql -X restored")

@@ -22,7 +22,7 @@ RETYPE, LIST = texts.examples("Change a guarded table", "sql", texts.MIGRATIONS)
 LISTED = [tuple(None if cell == "NULL" else cell for cell in line.strip("| ").split(" | "))
           for line in texts.section("Change a guarded table", texts.MIGRATIONS).splitlines()
           if line.startswith(("| account |", "| payment |"))]
-USAGE = "GRANT USAGE ON SCHEMA fencelock TO payouts;"
+(USAGE,) = texts.examples("Load the kit", "sql", texts.POSTGRESQL)
 TABLES = """CREATE TABLE account (id int PRIMARY KEY, balance int, note text); CREATE TABLE payment (account_id int);
     INSERT INTO account VALUES (7, 0), (8, 0);"""
 PARTITIONS = """DROP TABLE account; CREATE TABLE account (id int, balance int) PARTITION BY LIST (id);

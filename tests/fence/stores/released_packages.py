@@ -26,6 +26,16 @@ class LastRelease(unittest.TestCase):
         source = released.source(commit)
         shutil.copytree(source, cls.tree, ignore=lambda folder, _: ["build", "fence"] if folder == source else [])
         shutil.copytree(FENCES, cls.tree / "fence")
+        # The tests of 0.13.0 play another holder with a claim in autocommit, which MySQL's kit now refuses.
+        databases, claim = cls.tree / PLAYERS / "databases.py", "        self.query(self.claim_sql, resource, token)\n"
+        databases.write_text(databases.read_text().replace(f'"""\n{claim}', f'''"""
+        if self.name != "mysql" or self.connection.server_status & 1:
+            return self.query(self.claim_sql, resource, token)
+        self.query("BEGIN")
+        try:
+    {claim}        finally:
+            self.query("COMMIT")
+'''))
 
     def play(self, *arguments):
         subprocess.run(["tests/python", *arguments], cwd=self.tree, check=True, env=os.environ | {

@@ -19,7 +19,7 @@ JOINS = "join('{}', {}, FALSE)", "join('{}', {}, TRUE)"
 
 class EveryServer(MysqlSuite):
     def enter(self, how, name, token, on):
-        self.sql("CALL fencelock_" + CALLS[how].format(name, token), on=on)
+        self.transact("CALL fencelock_" + CALLS[how].format(name, token), on=on)
 
     def begin_and_read(self, side):
         self.sql("BEGIN", on=side)
@@ -40,6 +40,12 @@ class EveryServer(MysqlSuite):
                 self.assert_sees_a_later_commit(f"{number}/{token}", call.format(number, token))
                 self.claim(str(number), token)
         self.assert_sees_a_later_commit("check", "check('0', 7)")
+
+    def test_a_set_directly_after_begin_takes_no_snapshot(self):
+        for name in "ab":
+            self.claim(name, 1)
+        for number, claims in enumerate(("x 2 61,x 2 62,", "s 2 61,x 2 62,", "x 2 60,x 2 61,", "s 2 64,s 2 65,")):
+            self.assert_sees_a_later_commit(str(number), f"claim_all('{claims}', NULL, 'join')")
 
     def test_a_set_that_begins_the_transaction_takes_no_snapshot(self):
         side = self.sides[0]
@@ -86,7 +92,8 @@ class EveryServer(MysqlSuite):
         side = self.sides[0]
         if self.sql("SHOW VARIABLES WHERE variable_name = 'innodb_snapshot_isolation' AND value = 'ON'"):
             self.sql("SET innodb_snapshot_isolation = OFF", on=side)  # With it, each conflict ends a transaction.
-        for number, call in enumerate(JOINS):
+        lists = "claim_all('x {1} 3{0},', NULL, 'join')", "claim_all('x {1} 3{0},x {1} 61,', NULL, 'resumed')"
+        for number, call in enumerate((*JOINS, *lists)):
             self.begin_and_read(side)
             self.claim(str(number), 5)
             self.sql("INSERT INTO payment VALUES (%s, 0)", str(number), on=side)
@@ -134,7 +141,7 @@ class EveryServer(MysqlSuite):
         self.enter("permit", "gpu", 3, None)
         self.assert_fails(32001, "claim", "gpu", 2)
         self.claim("gpu", 4)
-        self.sql("CALL fencelock_claim_slot('gpu', 12, 5)")
+        self.transact("CALL fencelock_claim_slot('gpu', 12, 5)")
         for how in "claim", "check":
             self.assert_fails(32001, how, "gpu", 4)
         self.claim("gp", 1)
@@ -215,14 +222,6 @@ class EveryServer(MysqlSuite):
         self.begin_and_read(self.sides[0])
         self.enter("permit", "a", 2, None)
         self.assertRaisesRegex(pymysql.Error, "32007", self.enter, "permit", "a", 3, self.sides[0])
-
-    def test_a_call_under_autocommit_accepts_a_commit_between_its_reads(self):
-        read = "SELECT checks INTO visible"
-        self.load(KIT.replace(read, f"UPDATE fencelock_fence SET checks = checks + 1; {read}"))
-        for call in "claim('a', 1)", "check('a', 1)", "check_shared('a', 1)", "join('a', 1, FALSE)":
-            self.sql("CALL fencelock_" + call)
-        self.sql("BEGIN")
-        self.assertRaisesRegex(pymysql.Error, "32007", self.sql, "CALL fencelock_join('a', 1, FALSE)")
 
     def test_a_check_needs_a_snapshot_that_has_its_claim(self):
         self.begin_and_read(self.sides[0])

@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 import pymysql
-from pymysql.constants import CLIENT
+from pymysql.constants import CLIENT, SERVER_STATUS
 
 from fence import fence_mysql, mariadb
 from fence.stores import mysql_servers, texts
@@ -38,6 +38,23 @@ class MysqlSuite(SqlSuite):
     def connect(self, side, user="root", **options):
         return pymysql.connect(unix_socket=self.servers[side].socket, user=user, database="payouts", autocommit=True,
                                **options)
+
+    def transact(self, statement: str, *parameters: object, on: pymysql.Connection | None = None) -> None:
+        """Runs the statement in the open transaction, or else in one of its own."""
+        side = on or self.observer
+        if not side.get_autocommit() or side.server_status & SERVER_STATUS.SERVER_STATUS_IN_TRANS:
+            self.sql(statement, *parameters, on=side)
+            return
+        side.begin()
+        try:
+            self.sql(statement, *parameters, on=side)
+        except pymysql.Error:
+            side.rollback()
+            raise
+        side.commit()
+
+    def fence(self, how, resource, token, on=None):
+        self.transact(self.call.format(how), resource, token, on=on)
 
     def is_stale(self, error):
         return error.args[:1] == (32001,)
@@ -92,9 +109,11 @@ class Kit(MysqlSuite, unittest.TestCase):
         for name, charset in ("reçu", "latin1"), ("счёт", "cp1251"), ("发票", "gbk"), ("🔒", "utf8mb4"):
             self.claim(name, NEW)
             self.assert_fails(32001, "claim", name, OLD, on=self.connection(charset=charset))
-            without_locale = self.server.sql(f"SET NAMES latin1; CALL fencelock_claim('{name}', {OLD})", check=False)
+            without_locale = self.server.sql(f"SET NAMES latin1; BEGIN; CALL fencelock_claim('{name}', {OLD})",
+                                             check=False)
             self.assertIn("32001", without_locale.stderr)
             self.assertIn(name.encode(), self.sql("SELECT resource FROM fencelock_fence"))
+        self.sql("BEGIN")
         self.claim("счёт", NEW)
         self.assertEqual(self.sql("SHOW WARNINGS"), [])
 
@@ -111,15 +130,18 @@ class Kit(MysqlSuite, unittest.TestCase):
                     self.assertEqual(self.sql("SHOW WARNINGS", on=side), [])
                     side.commit()
 
-    def test_a_check_warns_only_outside_a_transaction(self):
+    def test_a_claim_or_check_fails_only_outside_a_transaction(self):
         self.claim("a", NEW)
-        for how in "check", "check_shared":
-            call = f"CALL fencelock_{how}('a', {NEW})"
-            self.sql(f"CREATE TRIGGER on_{how} BEFORE UPDATE ON invoice FOR EACH ROW {call}")
-            self.assertRegex(self.server.sql(f"{call}; SHOW WARNINGS").stdout, r"^Warning\t32006\t.*outside.*\n$")
-            for protected in (f"BEGIN; {call}", f"SET autocommit = 0; {call}", f"XA START '{how}'; {call}",
+        for number, how in enumerate(("claim('a', {})", "check('a', {})", "check_shared('a', {})",
+                                      "claim_slot('a', 0, {})", "join('a', {}, FALSE)", "join('a', {}, TRUE)")):
+            self.assertRaisesRegex(pymysql.Error, "32008.*START TRANSACTION", self.sql,
+                                   "CALL fencelock_" + how.format(NEW + 1))
+            call = "CALL fencelock_" + how.format(NEW)
+            self.sql(f"CREATE TRIGGER fenced BEFORE UPDATE ON invoice FOR EACH ROW {call}")
+            for protected in (f"BEGIN; {call}", f"SET autocommit = 0; {call}", f"XA START '{number}'; {call}",
                               "UPDATE invoice SET paid = NOT paid"):
                 self.assertEqual(self.server.sql(f"{protected}; SHOW WARNINGS").stdout, "", protected)
+            self.sql("DROP TRIGGER fenced")
 
     def test_a_trigger_claims_columns_of_bytes_and_of_latin1(self):
         self.setUp(f"ALTER DATABASE payouts CHARACTER SET latin1;\n{KIT}")
@@ -144,13 +166,15 @@ class Kit(MysqlSuite, unittest.TestCase):
                        for number, (charset, resource) in enumerate(resources if mode else resources + too_long)]
             warnings = {}
             for side, resource, token in holders:
+                side.begin()
                 self.sql(f"CALL fencelock_claim({resource}, {token})", on=side)
                 warnings[side] = self.sql("SHOW WARNINGS", on=side)
+                side.commit()
             self.load(KIT)
             for (side, resource, token), how in itertools.product(holders, ("check_shared", "check", "claim")):
                 with self.subTest(resource=resource, how=how, mode=mode):
                     with self.assertRaisesRegex(pymysql.Error, f"stale: {token} has"):
-                        self.sql(f"CALL fencelock_{how}({resource}, {token - 1})", on=side)
+                        self.transact(f"CALL fencelock_{how}({resource}, {token - 1})", on=side)
                     side.begin()
                     self.sql(f"CALL fencelock_{how}({resource}, {token})", on=side)
                     self.assertEqual(self.sql("SHOW WARNINGS", on=side), warnings[side])
@@ -233,9 +257,20 @@ class Kit(MysqlSuite, unittest.TestCase):
             self.assert_fails(32001, "check_shared", "café", OLD, on=self.sides[0])
             self.assertRaisesRegex(pymysql.Error, "denied", self.sql, "DELETE FROM fencelock_fence", on=self.sides[0])
 
+    def test_an_account_or_role_that_may_claim_lists_may_call_the_packages_procedure_after_an_upgrade(self):
+        self.setUp(texts.released_kits("mysql.sql")[-1])
+        self.load("""CREATE USER lister@localhost, member@localhost, outsider@localhost; CREATE ROLE listers;
+            GRANT EXECUTE ON PROCEDURE fencelock_claim_all TO lister@localhost, listers;
+            GRANT listers TO member@localhost; GRANT SELECT ON payouts.* TO member@localhost, outsider@localhost""")
+        self.load(KIT)
+        call = "BEGIN; CALL fencelock_claim_locks('x 5 61,', NULL, 'join')"
+        self.server.sql(call, user="lister")
+        self.server.sql(f"SET ROLE listers; {call}", user="member")
+        self.assertIn("ERROR 1370", self.server.sql(call, user="outsider", check=False).stderr)
+
     def test_a_reload_keeps_the_grants_on_each_procedure_for_applications(self):
         self.sql("CREATE USER reloaded@localhost")
-        for how in "claim", "claim_slot", "check", "check_shared", "join", "require_transaction":
+        for how in "claim", "claim_slot", "check", "check_shared", "join", "require_transaction", "claim_locks":
             self.sql(f"GRANT EXECUTE ON PROCEDURE fencelock_{how} TO reloaded@localhost")
         grants = sorted(self.sql("SHOW GRANTS FOR reloaded@localhost"))
         self.load(KIT)
@@ -316,8 +351,8 @@ class DumpWithRoutines(unittest.TestCase):
         server.sql("""CREATE USER migrations@localhost, backup@localhost;
             GRANT ALL ON payouts.* TO migrations@localhost;
             GRANT SELECT, LOCK TABLES ON payouts.* TO backup@localhost""")
-        server.sql(KIT + "CALL fencelock_claim('a', 6)", user="migrations")
-        stale_claim = "USE restored; CALL fencelock_claim('a', 5)"
+        server.sql(KIT + "BEGIN; CALL fencelock_claim('a', 6); COMMIT", user="migrations")
+        stale_claim = "USE restored; BEGIN; CALL fencelock_claim('a', 5)"
         for user, error in ("backup", 1305), ("root", 1370):
             dump = [server.dumper, *server.command()[1:4], f"--user={user}", "--routines", "payouts"]
             server.sql("CREATE OR REPLACE DATABASE restored")

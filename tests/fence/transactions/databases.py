@@ -34,7 +34,14 @@ class Database:
 
     def claim(self, resource, token):
         """As another holder would, without a helper. Waits for no transaction."""
-        self.query(self.claim_sql, resource, token)
+        if self.name != "mysql" or self.connection.server_status & 1:  # The bit says that a transaction is open.
+            self.query(self.claim_sql, resource, token)
+            return
+        self.query("BEGIN")  # MySQL's kit refuses autocommit.
+        try:
+            self.query(self.claim_sql, resource, token)
+        finally:
+            self.query("COMMIT")
 
     def reset(self):
         self.query("DELETE FROM payment")

@@ -8,6 +8,7 @@ class Migration(migrations.Migration):
         migrations.RunSQL([
             fencelock.kit("postgresql"),
             "GRANT USAGE ON SCHEMA fencelock TO payouts",
+            "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA fencelock TO payouts",
             "SELECT fencelock.set_idle_timeout('10s')",
         ], reverse_sql=migrations.RunSQL.noop),  # a rollback must keep the tokens
     ]

@@ -13,6 +13,7 @@ public class V2__fence extends BaseJavaMigration {
         try (Statement statement = context.getConnection().createStatement()) {
             statement.execute(FenceStore.POSTGRESQL.kit());
             statement.execute("GRANT USAGE ON SCHEMA fencelock TO payouts");
+            statement.execute("GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA fencelock TO payouts");
             statement.execute("SELECT fencelock.set_idle_timeout('10s')");
         }
     }
