@@ -59,6 +59,12 @@ class Recipe(DynamoSuite, unittest.TestCase):
     def write(self, name, token):
         self.send(1, name, token)
 
+    def test_an_unknown_or_deleted_invoice_is_not_claimed(self):
+        self.table.put_item(Item={"id": "deleted", "fencelock_token": OLD})
+        for name in "unknown", "deleted":
+            self.assertRaises(self.client.exceptions.ConditionalCheckFailedException, self.send, 0, name, NEW)
+        self.assertEqual(self.item("unknown"), {})
+
 
 class Helper(DynamoSuite, HelperTests, unittest.TestCase):
     heading = "DynamoDB"

@@ -72,6 +72,12 @@ class Recipe(MongoSuite, unittest.TestCase):
     def write(self, name, token):
         self.send(1, name, token)
 
+    def test_an_unknown_or_deleted_invoice_is_not_claimed(self):
+        self.db.invoices.insert_one({"_id": "deleted", "fencelock_token": OLD})
+        for name in "unknown", "deleted":
+            self.assertRaises(Refused, self.send, 0, name, NEW)
+        self.assertIsNone(self.db.invoices.find_one("unknown"))
+
 
 class Helper(MongoSuite, HelperTests, unittest.TestCase):
     heading = "MongoDB"
