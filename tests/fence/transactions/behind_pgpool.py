@@ -113,10 +113,11 @@ class Steps:
             self.expect("ok", "return")
             self.pooler.await_end_of_transactions()
         self.assert_payments(1, 1, 1, 1)
-        for _ in range(6):  # some drivers prepare a statement on the server once they have sent it five times
+        for run in range(6):  # some drivers prepare a statement on the server once they have sent it five times
             for command in commands_for("a"):
                 self.expect("ok|working", *command)
-            self.expect("4", "read", COUNT)
+            # Behind PgBouncer, only the fence's statements may repeat.
+            self.expect("4", "read", COUNT if isinstance(self.pooler, Pgpool) else f"{COUNT} AS run{run}")
             self.expect("ok", "return")
 
 

@@ -17,6 +17,7 @@ listen_addr = 127.0.0.1
 listen_port = {port}
 unix_socket_dir =
 auth_type = any
+ignore_startup_parameters = extra_float_digits
 pool_mode = transaction
 min_pool_size = 3
 server_round_robin = 1

@@ -263,9 +263,8 @@ def pgpool_plan(language):
 
 
 def pgbouncer_plan(language):
-    for driver, name, bases, _ in pgpool_plan(language):
-        if behind_pgpool.FencedCases in bases:
-            yield driver, name, [behind_pgpool.FencedCases], []
+    for driver in plans.of(language).UNPREPARED:
+        yield driver, "postgresql", [behind_pgpool.FencedCases], []
 
 
 def suite_of(plan, language, stores, **shared):

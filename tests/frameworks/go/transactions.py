@@ -17,7 +17,7 @@ class Transactions(unittest.TestCase):
         sources = {file.name: output(sys.executable, CASES / "page.py", "go", file) for file in CASES.glob("go/*.go")}
         # play.py sets FENCELOCK_REDIS for its fast lock, which only the native client accepts.
         player = self.enterContext(building.built("player", sources, client=building.NATIVE))
-        for part in "fenced", "claim", "trips", "pgpool":
+        for part in "fenced", "claim", "trips", "pgpool", "pgbouncer":
             with self.subTest(part):
                 print(run(sys.executable, CASES / "play.py", part, "go", player, timeout=None,
                           env=dict(os.environ, GO_FRAMEWORKS="1")).stderr)

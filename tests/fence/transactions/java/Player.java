@@ -35,7 +35,7 @@ public class Player {
         "mysql", "jdbc:mariadb://127.0.0.1:%s/%s?user=root", "sqlite", "jdbc:sqlite:%s/%s",
         "h2", "jdbc:h2:tcp://127.0.0.1:%s/mem:%s");
     static final Map<String, String> URL_OPTIONS = Map.of("prepared", "&useServerPrepStmts=true",
-        "autosave", "&autosave=conservative");
+        "autosave", "&autosave=conservative", "unprepared", "&prepareThreshold=0");
     static final Map<String, Client> clients = new HashMap<>();
     static final Map<String, Lock> locks = new HashMap<>();
     static final Map<Lock, FencedLock> plainLocks = new HashMap<>();

@@ -4,6 +4,7 @@
     RETRYING    the drivers that play the page's retry loop
     CLAIMING    for claims: the driver, its stores, and the examples that it plays on PostgreSQL
     PLAIN       for the claims that `make test-extra` plays: the driver and its stores
+    UNPREPARED  the drivers that play behind PgBouncer, which in Debian 12 supports no named prepared statements
     ROUND_TRIPS for each driver and store: the round trips that a fenced call and a claim add. None: no such call
     MISSES_A_NEW_TRANSACTION  optional: the stores in which a fenced call does not notice COMMIT and then BEGIN
     EXAMPLES    optional: the code that those numbers refer to, in place of all examples of the page

@@ -7,6 +7,7 @@ DRIVERS = [
 RETRYING = ["source"]
 PLAIN = [("connection", PG + MY), ("source", PG + MY)]
 CLAIMING = [("spring", ALL, []), ("source", ALL, []), ("prepared", PG + MY, [])]
+UNPREPARED = ["unprepared"]
 ROUND_TRIPS = {
     ("autocommit", "postgresql"): (1, 1), ("manual", "postgresql"): (1, 1),
     ("autosave", "postgresql"): (3, 1),

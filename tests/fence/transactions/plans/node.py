@@ -11,6 +11,7 @@ DRIVERS = [
 ]
 EXAMPLES = [code for code in page.examples("node") if "account/7" in code]  # tests/frameworks/node runs all of them
 PLAIN = [("pg/connection", PG), ("mysql2/connection", MY), ("mysql2/connection/function", MY)]
+UNPREPARED = ["pg/connection", "pg-pool/connection"]
 RETRYING = ["pg-pool", "mysql2-pool"]
 
 

@@ -34,6 +34,7 @@ CLAIMING = [
     ("pymysql-prepared", MY, []), ("django", ALL, []), ("sqlalchemy-session", ALL, []),
     ("sqlalchemy-async", PG, []), ("psycopg-autocommit", PG, []),
 ]
+UNPREPARED = ["psycopg-autocommit", "psycopg", "psycopg-async", "psycopg2", "django"]
 ROUND_TRIPS = {
     ("psycopg-autocommit", "postgresql"): (0, 1), ("psycopg", "postgresql"): (1, 1),
     ("psycopg-async", "postgresql"): (2, 1),
