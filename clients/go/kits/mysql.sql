@@ -743,7 +743,7 @@ taking: BEGIN
                 INSERT INTO fencelock_fence (resource, token, checks)
                     SELECT UNHEX(hex), IF(LENGTH(hex) BETWEEN 2 AND 1024, own_token, ~0 + own_token), changes
                     FROM JSON_TABLE(CONVERT(CONCAT('[[', REPLACE(REPLACE(
-                            SUBSTRING(claims, 3, LENGTH(claims) - 3), ',x ', '"],['), ' ', ',"'), '"]]') USING utf8mb4),
+                            SUBSTRING(claims, 3, LENGTH(claims) - 3), ',x ', '"],['), ' ', ',"'), '"]]') USING latin1),
                         '$[*]' COLUMNS (own_token BIGINT PATH '$[0]', hex VARCHAR(1026) CHARACTER SET ascii PATH '$[1]')) own
                     ON DUPLICATE KEY UPDATE checks = IF(token > own_token OR has_permits, ~0 + token, checks + changes),
                         claimed_at = IF(changes AND token < own_token, CURRENT_TIMESTAMP, claimed_at),

@@ -14,7 +14,7 @@ RELEASED = list(dict.fromkeys(texts.released_kits("mysql.sql")))
 DEADLOCK = 1213
 
 
-class MariaDB(MysqlSuite, unittest.TestCase):
+class EveryServer(MysqlSuite):
     passing_errors = {DEADLOCK}  # of a transaction that has read the table, and then queues after its ALTER TABLE
 
     def assert_is_stale(self, name: str, token: int) -> None:
@@ -61,20 +61,19 @@ class MariaDB(MysqlSuite, unittest.TestCase):
             for name in self.load_under_traffic([call for call in calls if call.partition("(")[0] + "(" in earlier]):
                 self.assert_is_stale(name, 4)
 
-    def test_a_load_waits_for_the_open_permit_of_an_earlier_kit_and_a_reload_does_not(self) -> None:
-        waiting = "SELECT 1 FROM information_schema.processlist WHERE state LIKE 'Waiting for table metadata lock'"
+    def test_a_load_waits_for_the_open_permit_of_an_earlier_kit(self) -> None:
+        waiting = "SELECT 1 FROM information_schema.processlist WHERE state REGEXP 'Waiting for .* metadata lock'"
         self.load(RELEASED[-1])  # The table keeps its new column, so no earlier statement of the load waits.
         self.sql("BEGIN", on=self.sides[0])
         self.sql("CALL fencelock_claim_slot('gpu', 0, 5)", on=self.sides[0])
         with concurrent.futures.ThreadPoolExecutor() as pool:
             load = pool.submit(self.load, KIT)
-            wait_for(lambda: load.done() or self.sql(waiting), "the load to wait")
-            self.sql("COMMIT", on=self.sides[0])
+            try:
+                wait_for(lambda: load.done() or self.sql(waiting), "the load to wait")
+            finally:
+                self.sql("COMMIT", on=self.sides[0])
             load.result()
         self.assert_is_stale("gpu", 4)
-        self.sql("BEGIN", on=self.sides[0])
-        self.sql("CALL fencelock_claim_slot('gpu', 0, 5)", on=self.sides[0])
-        self.load(f"SET lock_wait_timeout = 1;\n{KIT}")
 
     def test_the_packages_procedure_ignores_no_permit_after_the_last_release_is_loaded_again(self) -> None:
         self.load(RELEASED[-1])
@@ -82,6 +81,13 @@ class MariaDB(MysqlSuite, unittest.TestCase):
         self.assert_is_stale("gpu", 4)
 
 
-class MySQL(MariaDB):
+class MariaDB(EveryServer, unittest.TestCase):
+    def test_a_reload_waits_for_no_transaction(self) -> None:
+        self.sql("BEGIN", on=self.sides[0])
+        self.sql("CALL fencelock_claim_slot('gpu', 0, 5)", on=self.sides[0])
+        self.load(f"SET lock_wait_timeout = 1;\n{KIT}")
+
+
+class MySQL(EveryServer, unittest.TestCase):
     make_server = mysql_servers.MySQL
     passing_errors = {DEADLOCK, 1305, 32011}  # MySQL cannot replace a procedure without dropping it

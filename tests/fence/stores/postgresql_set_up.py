@@ -99,7 +99,8 @@ class Guards(Case):
         migration("BEGIN; SELECT fencelock.bypass_guards(), fencelock.bypass_guards()")
         self.assert_fails("FL003", self.worker, PAY.format(1))
 
-    def test_a_second_call_corrects_the_prefix(self):
+    def test_a_guard_is_dropped_and_added_again_with_another_prefix(self):
+        self.admin(f"SELECT fencelock.drop_guard('invoice', '{self.admin(GUARD)}')")
         name = self.admin(GUARD.replace("'invoice/'", "'bill/'"))
         self.worker("SELECT fencelock.claim('bill/1', 7);" + PAY.format(1))
         self.assert_fails("FL003", self.worker, PAY.format(1))

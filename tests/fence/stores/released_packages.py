@@ -15,6 +15,32 @@ from rig import FENCES
 PLAYERS = "tests/fence/transactions"
 PLAY = f"{PLAYERS}/play.py", "claim"
 PYTHON, NODE = "tests/clients/python-installed", "tests/clients/node/node-installed"
+# For the tests of 0.13.0. They play another holder with a claim in autocommit, which MySQL's kit now refuses.
+ADDITIONS = {"databases.py": """
+class Database(Database):
+    def claim(self, resource, token):
+        if self.name != "mysql" or self.connection.server_status & 1:  # The bit says that a transaction is open.
+            return super().claim(resource, token)
+        self.query("BEGIN")
+        try:
+            super().claim(resource, token)
+        finally:
+            self.query("COMMIT")
+""", "claim_cases.py": """
+class ClaimCases(ClaimCases):
+    def test_a_batch_that_skips_a_refused_item_loses_no_earlier_write(self):
+        if self.database.name != "mysql":
+            self.skipTest("only MariaDB can roll back a transaction at a claim")
+        self.transaction()
+        self.insert(1)
+        self.count()
+        self.expect("ok", "sql", "SAVEPOINT item")
+        self.database.claim(self.name, self.token)
+        self.player.ask("claim", "a", "")  # Refused, except at READ COMMITTED.
+        self.player.ask("sql", "ROLLBACK TO SAVEPOINT item")
+        answers = self.player.ask("sql", "INSERT INTO payment VALUES (2)"), self.player.ask("return")
+        self.assertIn(self.database.payments(), [[1, 2]] if answers == ("ok", "ok") else [[], [1]])
+"""}
 
 
 class LastRelease(unittest.TestCase):
@@ -26,16 +52,9 @@ class LastRelease(unittest.TestCase):
         source = released.source(commit)
         shutil.copytree(source, cls.tree, ignore=lambda folder, _: ["build", "fence"] if folder == source else [])
         shutil.copytree(FENCES, cls.tree / "fence")
-        # The tests of 0.13.0 play another holder with a claim in autocommit, which MySQL's kit now refuses.
-        databases, claim = cls.tree / PLAYERS / "databases.py", "        self.query(self.claim_sql, resource, token)\n"
-        databases.write_text(databases.read_text().replace(f'"""\n{claim}', f'''"""
-        if self.name != "mysql" or self.connection.server_status & 1:
-            return self.query(self.claim_sql, resource, token)
-        self.query("BEGIN")
-        try:
-    {claim}        finally:
-            self.query("COMMIT")
-'''))
+        for name, addition in ADDITIONS.items():
+            with open(cls.tree / PLAYERS / name, "a") as file:
+                file.write(addition)
 
     def play(self, *arguments):
         subprocess.run(["tests/python", *arguments], cwd=self.tree, check=True, env=os.environ | {
