@@ -123,7 +123,7 @@ func (f *fence) transact(ctx context.Context, db *sql.DB, work func(context.Cont
 	err = f.useSQL(ctx, tx.Tx)
 	if err == nil && f.store == mysqlStore {
 		err = tx.suspendAutocommit(ctx)
-	} else if f.store == postgresqlStore && statusOfSQL(tx.conn) == statusOpen {
+	} else if f.isKnownOpen && statusOfSQL(tx.conn) == statusOpen {
 		f.status = func() byte { return statusOfSQL(tx.conn) }
 	}
 	if err == nil {
