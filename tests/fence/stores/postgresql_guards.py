@@ -236,7 +236,8 @@ class Serializable(shop.Case):
         self.migrate("SELECT fencelock.claim_slot('pool/' || n, 0, 1) FROM generate_series(1, 200) n;" + CLAIM)
         name = "convert_from('account/7', 'UTF8')"  # as the packages send it
         ((rows_read,),) = self.app(f"""SELECT fencelock.claim({name}, 5), fencelock.check({name}, 5),
-                fencelock.check_shared({name}, 5), fencelock.demand_row({name}, 'local');
+                fencelock.check_shared({name}, 5), fencelock.demand_row({name}, 'local'),
+                fencelock.claim_all(ARRAY[{name}], ARRAY[5]);
             SELECT sum(pg_stat_get_xact_tuples_returned(oid)) FROM pg_class
             WHERE relnamespace = 'fencelock'::regnamespace""")
         self.assertLess(rows_read, 50)
@@ -245,6 +246,12 @@ class Serializable(shop.Case):
         self.migrate(CLAIM + "ANALYZE fencelock.fence")
         self.assert_all_commit("""SELECT fencelock.claim('account/{0}', 2), fencelock.claim('account/1{0}', 2);
             INSERT INTO payment VALUES ({0}), (1{0})""")
+
+    def test_sets_of_new_and_of_known_names_commit(self):
+        self.migrate(CLAIM + "ANALYZE fencelock.fence")
+        for _ in range(2):
+            self.assert_all_commit("""SELECT fencelock.claim_all(ARRAY['account/{0}', 'account/1{0}'], ARRAY[2, 2]);
+                INSERT INTO payment VALUES ({0}), (1{0})""")
 
     def test_a_noted_row_counts_only_for_its_name_and_its_transaction(self):
         self.app("SET default_transaction_isolation = serializable")

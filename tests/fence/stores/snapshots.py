@@ -60,11 +60,13 @@ class EveryServer(MysqlSuite):
             self.sql("CALL fencelock_claim_all('x 2 63,', NULL, 'join')", on=side)
 
     def test_a_list_refuses_a_snapshot_that_lacks_the_same_holders_first_transaction(self):
-        self.begin_and_read(self.sides[0])
-        for statement in "BEGIN", "CALL fencelock_claim_all('x 2 61,', NULL, 'begun')", "COMMIT":
-            self.sql(statement)
-        with self.assertRaisesRegex(pymysql.Error, "32007"):
-            self.sql("CALL fencelock_claim_all('x 2 61,', NULL, 'join')", on=self.sides[0])
+        for number, first in enumerate(("claim_all('x 2 30,s 2 39,', NULL, 'begun')", "claim_all('x 2 31,', NULL, 'begun')",
+                                        "claim_all('x 2 32,x 2 33,', NULL, 'begun')")):
+            self.begin_and_read(self.sides[0])
+            self.transact("CALL fencelock_" + first)
+            with self.assertRaisesRegex(pymysql.Error, "32007"):
+                self.sql(f"CALL fencelock_claim_all('x 2 3{number},', NULL, 'join')", on=self.sides[0])
+            self.roll_back(self.sides[0])
 
     def test_a_list_keeps_a_transaction_read_only(self):
         side = self.sides[0]
@@ -141,6 +143,7 @@ class EveryServer(MysqlSuite):
         self.enter("permit", "gpu", 3, None)
         self.assert_fails(32001, "claim", "gpu", 2)
         self.claim("gpu", 4)
+        self.assert_fails(32001, "claim", "gpu\x1f1", 3)  # as if that claim had come after the permit's shared check
         self.transact("CALL fencelock_claim_slot('gpu', 12, 5)")
         for how in "claim", "check":
             self.assert_fails(32001, how, "gpu", 4)
