@@ -60,7 +60,8 @@ class EveryServer(MysqlSuite):
             self.sql("CALL fencelock_claim_all('x 2 63,', NULL, 'join')", on=side)
 
     def test_a_list_refuses_a_snapshot_that_lacks_the_same_holders_first_transaction(self):
-        for number, first in enumerate(("claim_all('x 2 30,s 2 39,', NULL, 'begun')", "claim_all('x 2 31,', NULL, 'begun')",
+        for number, first in enumerate(("claim_all('x 2 30,s 2 39,', NULL, 'begun')",
+                                        "claim_all('x 2 31,', NULL, 'begun')",
                                         "claim_all('x 2 32,x 2 33,', NULL, 'begun')")):
             self.begin_and_read(self.sides[0])
             self.transact("CALL fencelock_" + first)
