@@ -362,12 +362,14 @@ class MysqlCases:
     def test_a_call_during_a_load_of_the_kit_leaves_no_transaction_open(self):
         with self.database.connection.cursor() as cursor:
             cursor.execute("SHOW CREATE PROCEDURE fencelock_take_rows")
-            definition = cursor.fetchone()[2]
+            _, sql_mode, definition, *_ = cursor.fetchone()
             cursor.execute("DROP PROCEDURE fencelock_take_rows")
             try:
                 self.expect("fence NO_KIT", "fenced", "a", "")
             finally:
+                cursor.execute("SET sql_mode = %s", [sql_mode])  # A procedure keeps the mode of its creation.
                 cursor.execute(definition)
+                cursor.execute("SET sql_mode = DEFAULT")
         self.database.claim(self.name, self.token)
 
     def test_a_write_after_the_end_of_the_transaction_is_not_committed(self):
