@@ -10,7 +10,8 @@ REMEDIES = {"postgresql": "set_idle_timeout", "mysql": "idle_transaction_timeout
 
 
 def no_kit(store: str) -> str:
-    more = {"postgresql": r"\. Guards may be missing too: .*", "mysql": ", and grant .* EXECUTE on fencelock_claim_locks"}.get(store, "")
+    more = {"postgresql": r"\. Guards may be missing too: .*",
+            "mysql": ", and grant .* EXECUTE on fencelock_claim_locks"}.get(store, "")
     return f".* is older than this package: .*`fencelock fence {store}`{more}"
 
 
@@ -196,7 +197,8 @@ class SetCases:
 
     def statements_in_mysql(self) -> int:
         with self.database.connection.cursor() as cursor:
-            cursor.execute("SHOW GLOBAL STATUS WHERE variable_name IN ('Com_insert', 'Com_insert_select', 'Com_update')")
+            cursor.execute("SHOW GLOBAL STATUS "
+                           "WHERE variable_name IN ('Com_insert', 'Com_insert_select', 'Com_update')")
             return sum(int(value) for _, value in cursor.fetchall())
 
     def test_the_number_of_statements_does_not_depend_on_the_number_of_names(self) -> None:
@@ -248,7 +250,7 @@ class SnapshotCases(SetCases, Blocking):
             self.expect("working", "transaction")
             self.insert(1)
             self.expect("1", "read", "SELECT count(*) FROM payment")
-            self.expect("ok", "sql", "SAVEPOINT item")
+            self.expect("ok|error .*1295.*", "sql", "SAVEPOINT item")  # MySQL cannot prepare it for Prisma.
             self.database.claim(f"{self.name}/0", other_token)
             self.player.ask("claim", key, "")
             self.player.ask("sql", "ROLLBACK TO SAVEPOINT item")

@@ -174,9 +174,10 @@ def a_batch_that_skips_a_refused_item_keeps_its_earlier_items_or_fails(driver, d
         if driver.name == "django":
             database.close()
             database.settings_dict["OPTIONS"]["isolation_level"] = "repeatable read"
-        is_mariadb = "MariaDB" in other.database.get_server_info()
-        refusal = "READ ONLY" if driver.name == "sqlalchemy-session" else "whole transaction"  # A session claims again.
-        with expect.assertRaisesRegex(Exception, refusal) if is_mariadb else contextlib.nullcontext():
+        refusal = "whole transaction" if "MariaDB" in other.database.get_server_info() else None
+        if driver.name == "sqlalchemy-session":  # It claims again before its commit.
+            refusal = "READ ONLY" if refusal else "repeat the transaction"
+        with expect.assertRaisesRegex(Exception, refusal) if refusal else contextlib.nullcontext():
             if driver.name == "django":
                 with django.db.transaction.atomic():
                     batch(database, django.db.transaction.atomic)
@@ -184,7 +185,7 @@ def a_batch_that_skips_a_refused_item_keeps_its_earlier_items_or_fails(driver, d
                 with database.begin() as begun:
                     handle = begun if driver.name == "sqlalchemy-engine" else database
                     batch(handle, handle.begin_nested)
-        expect.assertEqual(other.database.query("DELETE FROM payment WHERE amount = 77"), int(not is_mariadb))
+        expect.assertEqual(other.database.query("DELETE FROM payment WHERE amount = 77"), int(not refusal))
     if driver.name == "django":
         database.close()
         del database.settings_dict["OPTIONS"]["isolation_level"]
