@@ -89,10 +89,10 @@ JAVA_CLAIM = {
 
 SPRING = {
     "dev/fencelock/spring/PersistenceContexts.java": [
-        ("keeps_cached_entities", "session.clear();", ""),
         ("drops_pending_changes", "PendingChanges.refuse(session);", ""),
     ],
     "dev/fencelock/spring/SessionWatch.java": [
+        ("keeps_cached_entities", "session.clear();", ""),
         ("commits_without_lost_change", "checkEach(DetachedEntity::beforeCommit);", ""),
         ("saves_outdated_entity", "beforeMerge(merging, entity);", "return;"),
     ],
