@@ -27,6 +27,8 @@
 #define REAP_MS 20
 /* Only a tree that keeps growing takes this long to walk, even with a tenth of a core. */
 #define LAST_WALK_MS 60000
+/* We learn of a signal to the group later than the group does, but rarely by more than this. */
+#define GROUP_SIGNAL_LAG_MS 1000
 /* SIGKILL waits while the pipes of this many processes are looked up. */
 #define PIPE_READERS_MAX 256
 
@@ -59,6 +61,7 @@ bool descendants_have_ended(struct descendants *d)
 /* The processes that get a signal. */
 struct roster {
     size_t n;
+    uint64_t noted_ms;          /* by descendants_note() */
     pid_t pids[NOTED_MAX];      /* each after its parent */
     uint8_t bits[PIDS_MAX / 8]; /* one for each PID */
 };
@@ -117,21 +120,35 @@ bool descendants_can_be_listed(void)
     return access(path, R_OK) == 0;
 }
 
-static pid_t parent_of(pid_t pid)
+struct process {
+    pid_t parent; /* -1: the process is gone */
+    uint64_t started_ms;
+};
+
+static struct process process_of(pid_t pid)
 {
     char path[32], line[512] = "", *name_end;
+    unsigned long long ticks = 0;
     int parent = -1;
     FILE *file;
 
     snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
     file = fopen(path, "re");
     if (file == NULL)
-        return -1;
+        return (struct process){.parent = -1};
     /* Not fgets(): the name of a process may contain a line break. */
     if (fread(line, 1, sizeof line - 1, file) > 0 && (name_end = strrchr(line, ')')) != NULL)
-        sscanf(name_end + 1, " %*c %d", &parent);
+        sscanf(name_end + 1,
+               " %*c %d %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s "
+               "%*s %*s %llu",
+               &parent, &ticks); /* the fields 4 and 22 */
     fclose(file);
-    return parent;
+    return (struct process){parent, ticks * 1000 / (uint64_t)sysconf(_SC_CLK_TCK)};
+}
+
+static pid_t parent_of(pid_t pid)
+{
+    return process_of(pid).parent;
 }
 
 bool descendants_include(pid_t pid)
@@ -349,12 +366,22 @@ void descendants_signal(int signal, uint64_t until_ms)
 void descendants_note(uint64_t until_ms)
 {
     forget_signalled();
+    signalled.noted_ms = fl_boot_ms();
     note_new_trees(0, halfway_ms(until_ms));
 }
 
+/* A young member of the group may have been started by a handler, after the signal. So it counts as
+ * new, and descendants_signal_orphans() reaches it. */
 void descendants_signal_outside(pid_t group, int signal, uint64_t until_ms)
 {
     signal_roster(0, group, signal, until_ms);
+    for (size_t i = 0; i < signalled.n && fl_boot_ms() < until_ms; i++) {
+        pid_t pid = signalled.pids[i];
+
+        if (getpgid(pid) == group &&
+            process_of(pid).started_ms + GROUP_SIGNAL_LAG_MS > signalled.noted_ms)
+            signalled.bits[pid % PIDS_MAX / 8] &= (uint8_t)~(1u << pid % 8);
+    }
 }
 
 static bool visit_to_hold(struct walk *walk, pid_t parent, pid_t child)

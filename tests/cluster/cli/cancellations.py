@@ -5,13 +5,14 @@ import os
 import signal
 import subprocess
 import sys
+import time
 import unittest
 from collections.abc import Callable, Iterator, Sequence
 from signal import SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGRTMAX, SIGRTMIN, SIGSTOP, SIGTERM
 
 from rig import PATIENCE, TOOL, Process, environment, output, wait_for, within
 from containment import children, needs_root
-from endings import GUARDED, LONG_GRACE, Case, state_of
+from endings import GUARDED, LONG_GRACE, SLOW_WALK, Case, state_of
 
 # Prints the number of each signal, until its input ends. Linux delivers the lowest number first.
 LISTENER = [sys.executable, "-ISuc", """import os, signal, threading
@@ -144,6 +145,7 @@ class Steps(Case):
                 job = Job(self, [*RUN, "--leftovers", action, "--", *script])
                 outsider = int((self.dir / "pid").read_text())
                 command, = children(children(job.pid)[0])
+                time.sleep(1.1)  # a younger step may have started after the signal
                 with job.held_up() if is_late else contextlib.nullcontext():
                     os.killpg(job.pid, number)
                     first = job.read()
@@ -162,10 +164,13 @@ class Steps(Case):
         self.assertEqual(job.read(), SIGTERM)
 
     def test_a_process_that_starts_after_the_signal_does_not_keep_the_lock(self) -> None:
-        script = "trap 'sleep 1; sleep 600 & exit 7' TERM; sh -c 'echo ready >&2; exec sleep 600' & wait"
-        run = self.start_ready("sh", "-c", script, start_new_session=True)
-        os.killpg(run.tool.pid, SIGTERM)
-        self.assertEqual(run.tool.wait(PATIENCE), 7)
+        """A handler that starts it at once is faster than `fencelock`'s look at the processes."""
+        for handler in "sleep 1; sleep 600 &", "sleep 600 & sleep 1;":
+            with self.subTest(handler):
+                script = f"trap '{handler} exit 7' TERM; sh -c 'echo ready >&2; exec sleep 600' & wait"
+                run = self.start_ready("sh", "-c", script, prefix=SLOW_WALK, start_new_session=True)
+                os.killpg(run.tool.pid, SIGTERM)
+                self.assertEqual(run.tool.wait(PATIENCE), 7)
 
     def test_leftovers_are_stopped_while_fencelock_is_suspended(self) -> None:
         job = Job(self, [*RUN, "--leftovers=stop", "--grace=2s", "--", *SCRIPT])
