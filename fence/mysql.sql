@@ -33,6 +33,9 @@
 -- fencelock_alias() would be errors.
 SET @fencelock_sql_mode = @@sql_mode, sql_mode = 'NO_ENGINE_SUBSTITUTION';
 
+-- This session may have loaded the kit into another database before.
+SET @fencelock_grants = NULL;
+
 -- Concurrent loads take turns, or they would drop each other's procedures. Galera may refuse GET_LOCK.
 SET @fencelock_takes_turns = NOT EXISTS (SELECT 1
     /*M! FROM information_schema.global_variables WHERE variable_name = 'wsrep_on' AND variable_value = 'ON' */

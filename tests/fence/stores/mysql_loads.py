@@ -87,6 +87,14 @@ class MariaDB(EveryServer, unittest.TestCase):
         self.sql("CALL fencelock_claim_slot('gpu', 0, 5)", on=self.sides[0])
         self.load(f"SET lock_wait_timeout = 1;\n{KIT}")
 
+    def test_a_load_gives_no_right_to_the_accounts_of_the_database_before(self) -> None:
+        self.doCleanups()
+        self.setUp(RELEASED[-1])
+        self.load("CREATE USER tenant@localhost; GRANT EXECUTE ON PROCEDURE fencelock_claim_all TO tenant@localhost;\n"
+                  f"{KIT}\nCREATE DATABASE other; USE other;\n{KIT}")
+        databases = self.sql("SELECT DISTINCT Db FROM mysql.procs_priv WHERE User = 'tenant'")
+        self.assertEqual(databases, ["payouts"])
+
 
 class MySQL(EveryServer, unittest.TestCase):
     make_server = mysql_servers.MySQL
