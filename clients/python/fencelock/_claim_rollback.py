@@ -18,6 +18,8 @@ async def fail_commit_after_rollback(connection: Any, execute: Execute) -> None:
     It also sets the framework's savepoints again. Otherwise the error of their rollback would replace the claim's
     error, which may be retryable.
     """
+    connection = getattr(connection, "__self__", connection)  # the owner of a method, such as `cursor.execute`
+    connection = getattr(connection, "db", connection)  # the connection of a Django cursor
     connection = getattr(connection, "sync_connection", connection)
     if hasattr(connection, "in_atomic_block"):
         fail_commit = _fail_commit_in_django
@@ -42,6 +44,7 @@ def _fail_commit_in_django(connection: Any) -> list[str]:
 def _fail_commit_in_sqlalchemy(connection: Any) -> list[str]:
     def on_commit(committing: Any) -> None:
         if committing.get_transaction() is lost:
+            committing.connection.rollback()  # SQLAlchemy sends none after a failed commit, not even in its pool.
             _refuse_commit()
 
     lost, nested = connection.get_transaction(), connection.get_nested_transaction()

@@ -191,6 +191,34 @@ def a_batch_that_skips_a_refused_item_keeps_its_earlier_items_or_fails(driver, d
         del database.settings_dict["OPTIONS"]["isolation_level"]
 
 
+@habit("django|sqlalchemy-engine")
+def the_commit_after_a_rollback_at_a_claim_fails_and_leaves_the_connection_writable(driver, database, _lock):
+    def skip_refused_claim(handle, claiming):
+        number(driver, handle, "SELECT count(*) FROM payment")
+        with fenced(other, types.SimpleNamespace(name="last item", token=1)):
+            pass
+        with expect.assertRaisesRegex(Exception, "repeat the transaction"):
+            fencelock.claim(claiming, types.SimpleNamespace(name="last item", token=2), "mysql")
+
+    if driver.where[0] != "mysql":
+        return
+    with contextlib.closing(drivers.connect("pymysql-autocommit", *driver.where)) as other:
+        if "MariaDB" not in other.database.get_server_info():
+            return
+        with expect.assertRaisesRegex(fencelock.FenceError, "whole transaction"):
+            if driver.name == "django":
+                driver.execute(database, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+                with django.db.transaction.atomic(), database.cursor() as cursor:
+                    skip_refused_claim(database, cursor.execute)
+            else:
+                with database.connect() as connection:
+                    skip_refused_claim(connection, connection)
+                    connection.commit()
+        with contextlib.nullcontext(database) if driver.name == "django" else database.begin() as handle:
+            driver.execute(handle, INSERT)
+        expect.assertEqual(other.database.query("DELETE FROM payment WHERE amount = 77"), 1)
+
+
 @habit(".*")
 def an_error_of_the_work_is_not_retryable(driver, _, lock):
     for sql in "SELECT nothing FROM payment", "INSERT INTO invoice VALUES ('INV-55102', true)":
