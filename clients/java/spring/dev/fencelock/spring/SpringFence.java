@@ -5,6 +5,7 @@ import dev.fencelock.Fence;
 import dev.fencelock.FenceException;
 import dev.fencelock.InvalidArgument;
 import dev.fencelock.Lock;
+import dev.fencelock.LockLost;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.List;
@@ -94,6 +95,7 @@ public final class SpringFence {
         }
     }
 
+    private static final int OUTDATED = 32007; // the error with which MySQL's kit refuses an outdated snapshot
     private static final boolean HAS_JPA = isPresent("jakarta.persistence.EntityManager")
         && isPresent("org.springframework.orm.jpa.EntityManagerHolder");
 
@@ -135,7 +137,7 @@ public final class SpringFence {
             PersistenceContexts.prepareForClaim(dataSource, connection);
         // Claim again even if this is a repetition, because the rollback of a savepoint may have undone the first
         // claim.
-        Consumer<Commit> end = claim(fence, connection);
+        Consumer<Commit> end = claim(fence, dataSource, connection);
         if (isRepeated)
             end.accept(Commit.NOT_COMMITTED); // The first claim reports the outcome.
         else
@@ -146,12 +148,35 @@ public final class SpringFence {
                 new Claimed(fence, connection, fence.bindToThread(connection)));
     }
 
-    private static Consumer<Commit> claim(Fence fence, Connection connection) {
+    private static Consumer<Commit> claim(Fence fence, DataSource dataSource, Connection connection) {
         try {
             return fence.claimUntilEnd(connection);
         } catch (RuntimeException error) {
-            TransactionSynchronizationManager.registerSynchronization(new Refused(connection));
+            var refused = new Refused(connection);
+            TransactionSynchronizationManager.registerSynchronization(refused);
+            if (isRefusal(error) && refused.wasRolledBack())
+                restoreSavepoints(dataSource, error);
             throw error;
+        }
+    }
+
+    private static boolean isRefusal(RuntimeException error) {
+        return error instanceof LockLost || error.getCause() instanceof SQLException cause && cause.getErrorCode() == OUTDATED;
+    }
+
+    /**
+     * Sets the savepoints of PROPAGATION_NESTED again. Otherwise the error of their rollback would replace the claim's
+     * error, which may be retryable. Spring numbers them, and does not tell which are open.
+     */
+    private static void restoreSavepoints(DataSource dataSource, RuntimeException refusal) {
+        var holder = (ConnectionHolder) TransactionSynchronizationManager.getResource(dataSource);
+        String prefix = ConnectionHolder.SAVEPOINT_NAME_PREFIX;
+        try {
+            int next = Integer.parseInt(holder.createSavepoint().getSavepointName().substring(prefix.length()));
+            for (int number = 1; number < next; number++)
+                holder.getConnection().setSavepoint(prefix + number);
+        } catch (SQLException | NumberFormatException error) {
+            refusal.addSuppressed(error);
         }
     }
 
