@@ -22,13 +22,15 @@ const (
 	// postgresqlProbe fails outside a transaction, but only if it is sent alone. Unlike a savepoint, it needs no second
 	// statement.
 	postgresqlProbe = "LOCK TABLE pg_catalog.pg_am IN ACCESS SHARE MODE"
+	// mysqlRefusalProbe succeeds only in the read-only transaction that the kit begins after MariaDB's rollback.
+	mysqlRefusalProbe = "ROLLBACK TO SAVEPOINT fencelock_refused"
 )
 
 var (
 	mysqlCannotPrepare = []string{"Error 1295"}
 	mysqlInterrupted   = []string{"Error 1317", "Error 1969", "Error 3024"} // A procedure cannot clean up after these.
-	// The kit's procedures raise these two errors.
-	mysqlOutside, mysqlEnded = []string{"Error 32008"}, []string{"Error 32010"}
+	// The kit's procedures raise these errors.
+	mysqlOutdated, mysqlOutside, mysqlEnded = []string{"Error 32007"}, []string{"Error 32008"}, []string{"Error 32010"}
 )
 
 // join sends the claims in a transaction that the application manages.
@@ -73,7 +75,19 @@ func (f *fence) joinMySQL(ctx context.Context, claims []fenceClaim) error {
 			return err
 		}
 	}
-	return outsideIf(f.sendToMySQL(ctx, claims, "join"), mysqlOutside)
+	err := f.sendToMySQL(ctx, claims, "join")
+	if errors.Is(err, ErrLockLost) || hasSQLCode(err, mysqlOutdated) {
+		f.failCommitAfterRollback(ctx)
+	}
+	return outsideIf(err, mysqlOutside)
+}
+
+// failCommitAfterRollback ends the application's transaction if MariaDB has rolled it back at a refused claim. A batch
+// that skips the refused item would otherwise commit nothing, and count its earlier items as done.
+func (f *fence) failCommitAfterRollback(ctx context.Context) {
+	if f.rollback != nil && f.execute(context.WithoutCancel(ctx), mysqlRefusalProbe) == nil {
+		_ = f.rollback() // Commit fails even if this does.
+	}
 }
 
 func (f *fence) requireMySQLTransaction(ctx context.Context) error {

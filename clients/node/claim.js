@@ -1,10 +1,11 @@
 "use strict";
 // Implements claim(), which fences a transaction that the application manages. fenced.d.ts documents it.
+const { failCommitAfterRollback } = require("./claim-rollback");
 const { Fence, drive, storeNamed } = require("./fence");
 const { isMikroOrm } = require("./fence-drivers");
 const { frameworkOf, storeNameOf } = require("./fence-frameworks");
 const { reloadEntities, transactionOf } = require("./fence-mikroorm");
-const { SQLITE, FenceError } = require("./fence-stores");
+const { MYSQL, SQLITE, FenceError } = require("./fence-stores");
 /** @import { ClaimOptions, Grant } from "./fenced" */
 /** @import { Adapter } from "./fence-frameworks" */
 /** @typedef {InstanceType<typeof Fence>} Fence */
@@ -48,11 +49,17 @@ function claim(given, lock, ...rest) {
 }
 
 /** @param {Adapter} adapter @param {Fence} fence */
-function claimThroughAdapter({ dialect, execute, takesNoValues, isKnownOpen }, fence) {
+function claimThroughAdapter(adapter, fence) {
+  const { dialect, execute, takesNoValues, isKnownOpen } = adapter;
   const store = storeNamed(storeNameOf(dialect));
-  return drive(fence.join(store, { bindsValues: !takesNoValues, isKnownOpen }), (sql, values) => {
+  const claiming = drive(fence.join(store, { bindsValues: !takesNoValues, isKnownOpen }), (sql, values) => {
     const result = execute(sql, values);
     return store === SQLITE ? result : Promise.resolve(result).then(refuseReconnectingDriver);
+  });
+  if (store !== MYSQL) return claiming;
+  return Promise.resolve(claiming).catch(async (error) => {
+    await failCommitAfterRollback(adapter, error);
+    throw error;
   });
 }
 

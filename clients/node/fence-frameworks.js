@@ -1,6 +1,7 @@
 "use strict";
 // Puts the transactions that claim() accepts behind one interface. It recognizes each framework by its methods, so that
 // this package depends on none of them.
+const { failCommitInKnex, failCommitInSequelize, refuseCommitStatement } = require("./claim-rollback");
 const { STATUS_OPEN, ignoreErrorEvents, isMysql2, isPg, pgStatus } = require("./fence-drivers");
 
 /**
@@ -9,6 +10,7 @@ const { STATUS_OPEN, ignoreErrorEvents, isMysql2, isPg, pgStatus } = require("./
  * @property {(sql: string, values: string[]) => unknown} execute Runs one statement, which has a `?` for each value.
  * @property {boolean} [takesNoValues]
  * @property {boolean} [isKnownOpen] Whether the driver knows that its next statement runs in a transaction.
+ * @property {() => unknown} [failCommit] Makes the commit of this transaction fail, in MariaDB.
  */
 /**
  * @typedef {object} Framework
@@ -37,8 +39,11 @@ const FRAMEWORKS = {
   prisma7: {
     owns: (object) => object.$executeRawUnsafe,
     isPool: (object) => object.$connect,
-    adapt: (transaction) => withNativePlaceholders(transaction._activeProvider,
-      (sql, values) => transaction.$executeRawUnsafe(sql, ...values)),
+    adapt: (transaction) => ({
+      ...withNativePlaceholders(transaction._activeProvider, (sql, values) => transaction.$executeRawUnsafe(sql, ...values)),
+      // Prisma hides its connection, so end it. Prisma ignores the error of its rollback, and keeps that of the claim.
+      failCommit: () => transaction.$executeRawUnsafe("KILL CONNECTION_ID()"),
+    }),
   },
   prisma8: {
     owns: (object) => object.orm && object.raw?.sql,
@@ -60,6 +65,7 @@ const FRAMEWORKS = {
         // Only Drizzle's own `sql` tag can bind values. Literals do no harm, because Drizzle does not cache statements
         // that are given as text.
         takesNoValues: true,
+        failCommit: () => refuseCommitStatement(transaction.session.client, "query"),
       };
     },
   },
@@ -69,14 +75,21 @@ const FRAMEWORKS = {
     adapt(transaction) {
       const plain = transaction.withoutPlugins();
       const sample = plain.selectNoFrom((/** @type {any} */ builder) => builder.val(1).as("a")).compile();
-      return withNativePlaceholders(KYSELY_DIALECTS.get(sample.sql) ?? "this dialect of Kysely", (sql, parameters) =>
+      const adapter = withNativePlaceholders(KYSELY_DIALECTS.get(sample.sql) ?? "this dialect of Kysely", (sql, parameters) =>
         plain.executeQuery({ ...sample, sql, parameters, query: { kind: "RawNode", sqlFragments: [sql], parameters: [] } }));
+      const failCommit = () => plain.getExecutor().provideConnection(
+        async (/** @type {unknown} */ connection) => refuseCommitStatement(connection, "executeQuery"));
+      return { ...adapter, failCommit };
     },
   },
   knex: {
     owns: (object) => object.raw && object.client?.dialect,
     isPool: (object) => !object.isTransaction,
-    adapt: (transaction) => ({ dialect: transaction.client.dialect, execute: (sql, values) => transaction.raw(sql, values) }),
+    adapt: (transaction) => ({
+      dialect: transaction.client.dialect,
+      execute: (sql, values) => transaction.raw(sql, values),
+      failCommit: () => failCommitInKnex(transaction),
+    }),
   },
   sequelize: {
     owns: (object) => (object.sequelize ?? object).getDialect,
@@ -85,6 +98,7 @@ const FRAMEWORKS = {
       dialect: transaction.sequelize.getDialect(),
       execute: (sql, values) =>
         transaction.sequelize.query(numbered(sql), { transaction, bind: values.length > 0 ? values : undefined }),
+      failCommit: () => failCommitInSequelize(transaction),
     }),
   },
   typeorm: { // The transaction is an EntityManager or a QueryRunner.
@@ -92,8 +106,9 @@ const FRAMEWORKS = {
     isPool: (object) => !(object.manager ?? object).queryRunner,
     adapt(transaction) {
       const manager = transaction.manager ?? transaction;
-      return withNativePlaceholders((manager.dataSource ?? manager.connection).options.type,
+      const adapter = withNativePlaceholders((manager.dataSource ?? manager.connection).options.type,
         (sql, values) => manager.query(sql, values));
+      return { ...adapter, failCommit: () => refuseCommitStatement(manager.queryRunner, "query") };
     },
   },
   postgresJs: {

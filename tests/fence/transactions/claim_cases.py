@@ -263,6 +263,71 @@ class SnapshotCases(SetCases, Blocking):
                 self.assertIn(1, self.database.payments())
 
 
+class RollbackCases:
+    """MariaDB rolls back the whole transaction if it refuses a claim with an outdated snapshot. MySQL does not."""
+
+    def refuse_after_a_write(self, other_token: int, command: str = "claim") -> str:
+        """Our token is 5. Returns the outcome of the claim."""
+        self.database.reset()
+        self.player.ask("grant", "item", self.name, 5)
+        self.expect("working", "transaction")
+        self.insert(1)
+        self.expect("1", "read", "SELECT count(*) FROM payment")
+        self.database.claim(self.name, other_token)
+        return self.player.ask(command, "item", "")
+
+    def assert_later_transactions_commit(self) -> None:
+        self.database.reset()
+        for amount in 2, 3:
+            self.expect("working", "transaction")
+            self.insert(amount)
+            self.expect("ok", "return")
+        self.assert_payments(2, 3)
+
+    def test_a_batch_that_skips_its_last_item_keeps_its_earlier_items_or_fails(self) -> None:
+        for other_token in 4, 6:
+            self.assertRegex(self.refuse_after_a_write(other_token), "^lost$|repeat the transaction")
+            has_committed = self.player.ask("return") == "ok"
+            self.assertEqual(self.database.payments(), [1] * has_committed)
+            self.assertEqual(has_committed, not self.database.is_mariadb)
+            self.assert_later_transactions_commit()
+
+    def test_a_batch_that_skips_a_refusal_without_a_rollback_commits(self) -> None:
+        self.database.claim(self.name, self.token + 1)
+        self.expect("working", "transaction")
+        self.insert(1)
+        self.expect("lost", "claim", "a", "")
+        self.expect("ok", "return")
+        self.assert_payments(1)
+
+    def test_a_batch_that_does_not_catch_a_refusal_ends_with_its_error(self) -> None:
+        self.assertEqual(self.refuse_after_a_write(6), "lost")
+        self.expect_loss("not_committed", "rethrow")
+        self.expect("11", "last_retry")
+        self.assert_payments()
+        self.assert_later_transactions_commit()
+        if self.language == "node":  # Only its player can throw any error again.
+            self.refuse_after_a_write(4)
+            self.expect("error .*repeat the transaction.*", "rethrow")
+            self.expect("true", "is_retryable")
+
+
+class NestedRollbackCases(RollbackCases):
+    def test_a_batch_with_savepoints_ends_with_the_retryable_refusal(self) -> None:
+        self.assertRegex(self.refuse_after_a_write(4, "claim_in_savepoint"), "repeat the transaction")
+        self.expect("thrown", "throw")
+        self.assertEqual(self.refuse_after_a_write(6, "claim_in_savepoint"), "lost")
+        self.expect("lost", "rethrow")
+        self.expect("11", "last_retry")
+        self.assert_later_transactions_commit()
+
+    def test_a_batch_with_savepoints_that_skips_its_last_item_keeps_its_earlier_items_or_fails(self) -> None:
+        self.assertEqual(self.refuse_after_a_write(6, "claim_in_savepoint"), "lost")
+        has_committed = self.player.ask("return") == "ok"
+        self.assertEqual(self.database.payments(), [1] * has_committed)
+        self.assert_later_transactions_commit()
+
+
 class OutdatedKitCases:
     def tearDown(self) -> None:
         """No fence works with this kit."""

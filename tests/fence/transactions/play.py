@@ -28,6 +28,7 @@ A player reads lines of fields with tabs between them, and answers each with one
     last_loss                         its message
     last_refusal                      the message of the latest "fence"
     claim KEY,... WAIT                in milliseconds, "forever" or empty
+    claim_in_savepoint KEY WAIT       only Node.js and Java: claims in a nested transaction of the framework
     transaction                       of the language's framework, with a work as in
     fenced KEY,... RESOURCE [WAIT]    answers "working" when the work starts. The work plays the next lines, until
     return | throw                    which answer the outcome of `fenced`
@@ -227,10 +228,17 @@ def fenced_plan(language):
             yield driver, name, bases, examples
 
 
+def claim_cases_of(language: str, driver: str, store: str) -> list[type]:
+    bases = [claim_cases.ClaimCases, *CLAIM_CASES.get(store, [])]
+    if store == "mysql" and driver in (refusing := getattr(plans.of(language), "REFUSES_A_LOST_COMMIT", {})):
+        bases += [claim_cases.NestedRollbackCases if refusing[driver] else claim_cases.RollbackCases]
+    return bases
+
+
 def claim_plan(language):
     for driver, names, examples in plans.of(language).CLAIMING:
         for name in names:
-            bases = [claim_cases.ClaimCases, *CLAIM_CASES.get(name, [])]
+            bases = claim_cases_of(language, driver, name)
             if name == "postgresql":
                 bases += [claim_cases.LimitCases] + [claim_cases.DjangoCases] * (driver == "django")
             yield driver, name, bases, examples * (name == "postgresql")
@@ -239,7 +247,7 @@ def claim_plan(language):
 def plain_plan(language):
     for driver, names in plans.of(language).PLAIN:
         for name in names:
-            bases = [claim_cases.ClaimCases, *CLAIM_CASES.get(name, [])]
+            bases = claim_cases_of(language, driver, name)
             yield driver, name, bases + [Mysql2] * (driver == "mysql2/connection"), []
     driver, (name, *_) = plans.of(language).PLAIN[0]
     yield driver, name, [loss_cases.LossCases], []

@@ -133,6 +133,7 @@ public class Player {
             case "fenced" -> fenced(fenceOf(fields[1], fields[2], fields.length > 3 ? fields[3] : ""));
             case "transaction" -> transact();
             case "claim" -> claim(fenceOf(fields[1], "", fields[2]));
+            case "claim_in_savepoint" -> claimInSavepoint(fenceOf(fields[1], "", fields[2]));
             case "sql", "read" -> {
                 return execute(connection, fields[1]);
             }
@@ -222,6 +223,15 @@ public class Player {
             case "connection" -> fence.claim(DataSourceUtils.getConnection(dataSource));
             default -> fence.claim(new JdbcTemplate(dataSource)::execute, store);
         }
+    }
+
+    static void claimInSavepoint(Fence fence) {
+        var nested = new TransactionTemplate(new DataSourceTransactionManager(dataSource));
+        nested.setPropagationBehavior(TransactionTemplate.PROPAGATION_NESTED);
+        nested.execute(_ -> {
+            claim(fence);
+            return null;
+        });
     }
 
     static void transact() throws IOException {

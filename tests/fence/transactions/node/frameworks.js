@@ -1,6 +1,6 @@
 "use strict";
 // What runs the application's own transaction. Each has its `pool`, `transact(work)`, `rows(transaction, sql)` and `close()`.
-// `execute` is the function for the form of claim() that takes one.
+// `execute` is the function for the form of claim() that takes one. `nest(transaction, work)` runs work in a savepoint.
 const mysql = require("mysql2");
 const pg = require("pg");
 
@@ -19,6 +19,7 @@ function withKnex(store, server, file) {
   return {
     pool,
     transact: (work) => pool.transaction(work),
+    nest: (transaction, work) => transaction.transaction(work),
     execute: (transaction, sql) => transaction.raw(sql),
     rows: async (transaction, sql) => rowsOf(store, await transaction.raw(sql)),
     close: () => pool.destroy(),
@@ -37,6 +38,7 @@ function withPrisma7(store, server, file) {
   return {
     pool,
     transact: (work, timeout = 600000) => pool.$transaction(work, { maxWait: 600000, timeout }),
+    nest: (transaction, work) => transaction.$transaction(work),
     execute: (transaction, sql) => transaction.$executeRawUnsafe(sql),
     rows: (transaction, sql) => transaction.$queryRawUnsafe(sql),
     close: () => pool.$disconnect(),
@@ -64,6 +66,7 @@ function withSequelize(store, { user, ...server }) {
   return {
     pool,
     transact: (work) => pool.transaction(work),
+    nest: (transaction, work) => pool.transaction({ transaction }, work),
     execute,
     rows: async (transaction, sql) => (await execute(transaction, sql))[0],
     close: () => pool.close(),
@@ -88,6 +91,7 @@ function drizzleOn(store, driver, client) {
   return {
     pool,
     transact: (work) => pool.transaction(work),
+    nest: (transaction, work) => transaction.transaction(work),
     execute: (transaction, sql) => transaction.execute(sql),
     rows: async (transaction, sql) => rowsOf(store, await transaction.execute(sql)),
     close: () => (client.unsafe ? client.end({ timeout: 0 }) : client.end()),
@@ -116,7 +120,13 @@ async function withTypeorm(store, { user, ...server }, file) {
   const { DataSource } = require("typeorm");
   const pool = await new DataSource(store === "sqlite" ? { type: "better-sqlite3", database: file }
     : { ...server, username: user, type: store === "postgresql" ? "postgres" : store }).initialize();
-  return { pool, transact: (work) => pool.transaction(work), rows: (manager, sql) => manager.query(sql), close: () => pool.destroy() };
+  return {
+    pool,
+    transact: (work) => pool.transaction(work),
+    nest: (manager, work) => manager.transaction(work),
+    rows: (manager, sql) => manager.query(sql),
+    close: () => pool.destroy(),
+  };
 }
 
 function withPostgresJs(pool) {

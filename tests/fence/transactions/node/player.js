@@ -98,6 +98,9 @@ const commands = {
     const held = keys.split(",").map((key) => locks[key]), options = { wait: waitOf(wait) };
     return form === "function" ? claim((sql) => framework.execute(own, sql), held, store, options) : claim(own, held, options);
   },
+  claim_in_savepoint: ({ own }, ...fields) => started(framework.nest(own, async (inner) => {
+    await commands.claim({ own: inner }, ...fields);
+  })),
   claim_without_await({ own }, key) {
     const claiming = form === "function" ? claim((sql) => framework.execute(own, sql), locks[key], store) : claim(own, locks[key]);
     // Observe the rejection as a handler of unhandledRejection would, without awaiting the claim.

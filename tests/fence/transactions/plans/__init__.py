@@ -7,6 +7,8 @@
     UNPREPARED  the drivers that play behind PgBouncer, which in Debian 12 supports no named prepared statements
     ROUND_TRIPS for each driver and store: the round trips that a fenced call and a claim add. None: no such call
     MISSES_A_NEW_TRANSACTION  optional: the stores in which a fenced call does not notice COMMIT and then BEGIN
+    REFUSES_A_LOST_COMMIT     optional: the drivers whose commit fails after MariaDB has rolled back at a claim, and
+                              whether each plays `claim_in_savepoint`
     EXAMPLES    optional: the code that those numbers refer to, in place of all examples of the page
 """
 import importlib

@@ -8,6 +8,7 @@ PLAIN = [("sql-tx", ALL), ("sql", PG)]
 CLAIMING = [("sql", ALL, [1]), ("prepared", PG + MY, []), ("sql-tx", ALL, [])]  # the first two use Claim, not ClaimIn
 UNPREPARED = ["sql-tx"]
 MISSES_A_NEW_TRANSACTION = PG
+REFUSES_A_LOST_COMMIT = dict.fromkeys(["sql-tx", "sqlx", "gorm", "gorm-prepared"], False)
 ROUND_TRIPS = {
     ("sql-tx", "postgresql"): (1, 1), ("sql-tx", "mysql"): (5, 1),
     ("sql", "postgresql"): (None, 3), ("sql", "mysql"): (None, 3),

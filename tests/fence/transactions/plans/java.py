@@ -8,6 +8,7 @@ RETRYING = ["source"]
 PLAIN = [("connection", PG + MY), ("source", PG + MY)]
 CLAIMING = [("spring", ALL, []), ("source", ALL, []), ("prepared", PG + MY, [])]
 UNPREPARED = ["unprepared"]
+REFUSES_A_LOST_COMMIT = {"spring": True}
 ROUND_TRIPS = {
     ("autocommit", "postgresql"): (1, 1), ("manual", "postgresql"): (1, 1),
     ("autosave", "postgresql"): (3, 1),

@@ -26,6 +26,8 @@ WITH_TRANSACTION = claiming({
     "prisma7": ALL, "prisma8": PG, "sequelize": PG + MY, "typeorm": ALL})
 CLAIMING = WITH_TRANSACTION + claiming(
     {"connection": MY, "knex": ALL, "postgres4": PG, "prisma7": ALL, "sequelize": PG + MY}, "/function")
+REFUSES_A_LOST_COMMIT = {f"mysql2/{name}": name != "kysely"
+                         for name in ("drizzle", "knex", "kysely", "prisma7", "sequelize", "typeorm")}
 ROUND_TRIPS = {
     ("pg/connection", "postgresql"): (0, 1), ("pg-pool/connection", "postgresql"): (0, 1),
     ("mysql2/connection", "mysql"): (3, 1), ("mysql2-pool/connection", "mysql"): (3, 1),
