@@ -221,7 +221,8 @@ bool notify_relay_start(struct notify_relay *relay, const struct run_options *op
 static void route_message(struct notify_relay *relay)
 {
     struct notification *message = &relay->message;
-    bool is_from_service = message->sender.pid == relay->service;
+    bool is_from_service =
+        message->sender.pid == relay->service || message->sender.pid == relay->commands_parent;
     pid_t successor = remove_main_pid(message);
 
     if (is_from_service && descendants_include(successor))

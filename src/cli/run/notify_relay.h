@@ -44,12 +44,18 @@ struct notify_relay {
     /* The process that systemd would take for the main process without us. The caller sets it to
      * the command, which may name another process with MAINPID=. */
     pid_t service;
+    /* If the command is root's systemd-notify, it sends in the name of this process. */
+    pid_t commands_parent;
     struct helper notifier;
     bool is_notifier_busy;
 };
 
 #define NOTIFY_RELAY_OFF                                                                           \
-    {.from_command = -1, .to_systemd = -1, .service = -1, .notifier = HELPER_NONE}
+    {.from_command = -1,                                                                           \
+     .to_systemd = -1,                                                                             \
+     .service = -1,                                                                                \
+     .commands_parent = -1,                                                                        \
+     .notifier = HELPER_NONE}
 
 /* If NOTIFY_SOCKET names a Unix socket, opens our socket, and puts its address into that variable.
  * `relay` must be NOTIFY_RELAY_OFF. Returns false and sets errno if no socket can be opened. */

@@ -229,6 +229,7 @@ static int follow_supervisor(struct main_process *process, struct notify_relay *
         if (message.type == RUN_READY) {
             note_grant(process, &message);
             relay->service = message.command;
+            relay->commands_parent = message.supervisor;
         }
         send(process->supervisor, message.type == RUN_READY ? &go : &flushed, sizeof go,
              MSG_NOSIGNAL);

@@ -76,7 +76,7 @@ struct run_message {
     int status, signal;
     bool is_from_terminal; /* the whole process group got the signal */
     bool is_to_group;      /* the same, but from another sender */
-    pid_t command;
+    pid_t command, supervisor;
     char session[40];
 };
 /* The wait status of a process that exits with this code. */

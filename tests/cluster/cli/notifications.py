@@ -74,6 +74,15 @@ notify(f"MAINPID={successor}\n"), notify("FORMER=1"), os.write(pass_turn, b"x"),
         received = [self.receive_with_sender() for _ in expected]
         self.assertEqual([(text, sender == process.pid) for text, sender in received], expected)
 
+    @needs_root
+    def test_a_command_that_sends_in_the_name_of_its_parent_speaks_as_the_main_process(self):
+        """Root's systemd-notify does that, unless its parent is systemd."""
+        self.manager.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+        process = self.start("""import struct
+parent = socket.SOL_SOCKET, socket.SCM_CREDENTIALS, struct.pack("iII", os.getppid(), 0, 0)
+socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendmsg([b"READY=1"], [parent], 0, os.environ["NOTIFY_SOCKET"])""")
+        self.assertEqual(self.receive_with_sender(), ("READY=1", process.pid))
+
     def test_a_childs_descriptors_arrive_even_if_the_command_exits_at_once(self):
         process = self.start("""
 if os.fork() == 0:
