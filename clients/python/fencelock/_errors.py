@@ -79,7 +79,7 @@ class LockLost(Error):
         Exception.__init__(self, *args)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return type(self), self.args, vars(self)
+        return type(self), super().args, vars(self) | {"_retry": self._allowed_retry()}
 
     def _allowed_retry(self) -> Retry:
         may_be_done = self.commit == "committed" or any(each.may_be_done for each in self._records)
