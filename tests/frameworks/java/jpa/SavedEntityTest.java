@@ -207,13 +207,17 @@ public class SavedEntityTest extends Request {
     }
 
     @Test
-    public void twoChangedEntitiesAreSavedInATransactionEach() {
+    public void twoChangedEntitiesMustBeSavedInOneTransaction() {
         Invoice first = invoice(1), second = invoice(2);
         fenced(() -> {});
         first.paid = second.paid = true;
-        transact(() -> save(first));
-        transact(() -> save(second));
-        view.close();
+        transact(() -> {
+            save(first);
+            save(second);
+        });
+        assertPaid(1, 2);
+        first.paid = second.paid = false;
+        assertLost("paid", () -> transact(() -> save(first)));
         assertPaid(1, 2);
     }
 

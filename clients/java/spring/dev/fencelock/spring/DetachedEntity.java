@@ -1,23 +1,17 @@
 package dev.fencelock.spring;
 
 import dev.fencelock.FenceException;
-import java.util.BitSet;
-import java.util.Collection;
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
 import java.util.OptionalInt;
 import java.util.stream.IntStream;
-import java.util.stream.Stream;
 import org.hibernate.Hibernate;
 import org.hibernate.engine.spi.CascadingActions;
 import org.hibernate.engine.spi.EntityEntry;
-import org.hibernate.engine.spi.SelfDirtinessTracker;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.engine.spi.Status;
 import org.hibernate.loader.ast.spi.CascadingFetchProfile;
 import org.hibernate.persister.entity.EntityPersister;
-import org.hibernate.type.BasicType;
 import org.hibernate.type.CollectionType;
 import org.hibernate.type.SetType;
 
@@ -39,16 +33,12 @@ final class DetachedEntity {
     /** The value that {@link #assumedRow} had before the last merge, or null if there was no merge. */
     private List<Object> replacedRow;
     /**
-     * The values against which changes are detected. They are copied at the claim, at a merge, and at the start and
-     * commit of each transaction.
+     * The values against which changes are detected. They are copied at the claim, at a merge, at each commit, and
+     * after a rollback.
      */
     private List<Object> settled;
     /** The original objects from which the values in {@link #settled} were copied. */
     private Object[] originals;
-    /** The indexes of the properties that were changed outside a transaction, and have not been saved since. */
-    private final BitSet unsaved = new BitSet();
-    /** Whether the program or a rollback has detached the entity too, so that Hibernate would not save it either. */
-    private boolean isAbandoned;
 
     DetachedEntity(SessionImplementor session, Object entity, EntityEntry entry) {
         this.session = session;
@@ -61,73 +51,9 @@ final class DetachedEntity {
         assumedRow = settled;
     }
 
-    /** Notes the changes that were made between two transactions. */
-    synchronized void afterBegin() {
-        int[] changed = settle();
-        if (!isAbandoned)
-            IntStream.of(changed).forEach(unsaved::set);
-    }
-
-    /**
-     * Saves the changes that were made between two transactions, as this flush would have done without the claim. A
-     * refusal would stop correct programs, which may still save the entity in a later transaction.
-     *
-     * <p>A change that cascades is left to {@link #beforeCommit}. A merge would insert a copy of a new child, and the
-     * program could then insert the original too. So is a change of an unloaded reference, which a merge ignores.
-     */
-    synchronized void beforeFlush() {
-        if (unsaved.isEmpty() || !Hibernate.isInitialized(entity) || unsaved.stream().anyMatch(this::cascades))
-            return;
-        Object current = loadForMerge(session);
-        // The program may have deleted the row, or written the same values in another way.
-        boolean isSettled = current == null || unsaved.stream().allMatch(i -> has(session, current, i, settled.get(i), false));
-        unsaved.clear();
-        if (isSettled)
-            return;
-        session.merge(entity);
-        Object[] merged = EntityValues.read(persister, current);
-        session.flush();
-        adoptGeneratedValues(merged, EntityValues.read(persister, current));
-    }
-
-    /**
-     * Gives the entity the values that the flush has generated, such as its next version, so that the program can still
-     * save it.
-     */
-    private void adoptGeneratedValues(Object[] beforeFlush, Object[] afterFlush) {
-        for (int i = 0; i < afterFlush.length; i++) {
-            boolean isGenerated = !Objects.equals(beforeFlush[i], afterFlush[i]) && afterFlush[i] != EntityValues.NOT_LOADED;
-            if (isGenerated && persister.getPropertyTypes()[i] instanceof BasicType)
-                persister.setValue(entity, i, afterFlush[i]);
-        }
-        if (entity instanceof SelfDirtinessTracker tracker)
-            tracker.$$_hibernate_clearDirtyAttributes(); // Otherwise the next save would write the row again.
-        copyValues(session);
-        assumedRow = settled;
-    }
-
-    /**
-     * Stops saving this entity's changes. Returns the loaded entities that a detach cascades to, or nothing if it has
-     * been abandoned before.
-     */
-    synchronized List<Object> abandon() {
-        if (isAbandoned)
-            return List.of();
-        isAbandoned = true;
-        unsaved.clear();
-        Object[] values = EntityValues.read(persister, entity);
-        return IntStream.range(0, values.length)
-            .filter(i -> persister.getPropertyCascadeStyles()[i].doCascade(CascadingActions.EVICT))
-            .mapToObj(i -> values[i]).filter(Hibernate::isInitialized).<Object>flatMap(DetachedEntity::entitiesIn).toList();
-    }
-
-    private static Stream<?> entitiesIn(Object association) {
-        return switch (association) {
-            case null -> Stream.empty();
-            case Collection<?> elements -> elements.stream();
-            case Map<?, ?> map -> map.values().stream();
-            default -> Stream.of(association);
-        };
+    /** Forgets the changes so far. Spring clears the session after a rollback, so no flush would have saved them. */
+    synchronized void afterRollback() {
+        settle();
     }
 
     /**
@@ -135,8 +61,7 @@ final class DetachedEntity {
      * the row, because the program may also have written the same value in another way.
      */
     synchronized void beforeCommit() {
-        int[] changed = IntStream.concat(IntStream.of(settle()), unsaved.stream()).toArray();
-        unsaved.clear();
+        int[] changed = settle();
         if (changed.length == 0)
             return;
         OptionalInt lost = StoredRows.read(session, persister.getMappedClass(), id, row -> firstLost(changed, row))
@@ -169,7 +94,6 @@ final class DetachedEntity {
         if (merging == session || !session.isTransactionInProgress())
             copyValues(merging);
         List<Object> saved = new EntityValues(merging).copy(persister.getPropertyTypes(), EntityValues.read(persister, entity));
-        unsaved.clear();
         // Leave a version conflict to Hibernate, because applications catch its exception.
         if (persister.isVersioned() && failsVersionCheck(merging, current))
             return;

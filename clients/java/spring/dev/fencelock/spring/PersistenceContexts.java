@@ -42,7 +42,8 @@ final class PersistenceContexts {
                 continue;
             Session session = sessionOf(holder.getEntityManager());
             PendingChanges.refuse(session);
-            EntityChecks.run(() -> SessionWatch.clearAndWatch(session));
+            EntityChecks.run(() -> SessionWatch.addEntitiesOf(session));
+            session.clear();
             TransactionSynchronizationManager.registerSynchronization(new BrokenConnectionRelease(session, connection));
         }
     }

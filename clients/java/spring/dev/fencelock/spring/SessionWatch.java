@@ -15,13 +15,7 @@ import org.hibernate.Hibernate;
 import org.hibernate.Session;
 import org.hibernate.SessionEventListener;
 import org.hibernate.engine.spi.SessionImplementor;
-import org.hibernate.event.spi.ClearEvent;
-import org.hibernate.event.spi.ClearEventListener;
 import org.hibernate.event.spi.EventType;
-import org.hibernate.event.spi.EvictEvent;
-import org.hibernate.event.spi.EvictEventListener;
-import org.hibernate.event.spi.FlushEvent;
-import org.hibernate.event.spi.FlushEventListener;
 import org.hibernate.event.spi.MergeContext;
 import org.hibernate.event.spi.MergeEvent;
 import org.hibernate.event.spi.MergeEventListener;
@@ -55,30 +49,6 @@ final class SessionWatch {
         }
     }
 
-    /** Passes the events that decide whether Hibernate would have saved a change to the watch of their session. */
-    private static final class ContextListener implements FlushEventListener, EvictEventListener, ClearEventListener {
-        @Override
-        public void onFlush(FlushEvent event) {
-            ifWatched(event.getSession(), SessionWatch::beforeFlush);
-        }
-
-        @Override
-        public void onEvict(EvictEvent event) {
-            ifWatched(event.getSession(), watch -> EntityChecks.run(() -> watch.abandon(event.getObject())));
-        }
-
-        @Override
-        public void onClear(ClearEvent event) {
-            ifWatched(event.getSession(), SessionWatch::afterClear);
-        }
-
-        private static void ifWatched(Object session, Consumer<SessionWatch> action) {
-            SessionWatch watch = of(session);
-            if (watch != null)
-                action.accept(watch);
-        }
-    }
-
     /**
      * The watch of each open session. The references can be weak, because each session keeps its watch alive as an
      * observer.
@@ -99,11 +69,10 @@ final class SessionWatch {
      * set the same value again, which would no longer be detected as a change.
      */
     private FenceException lostChange;
-    /** Whether the session is being cleared by a claim, and not by the program or by a rollback. */
-    private boolean isClaiming;
+    private boolean wasRolledBack;
 
     private SessionWatch(SessionImplementor session) {
-        listenToEvents(session);
+        listenToMerges(session);
         observeTransactions(session);
         session.addEventListeners(new SessionEventListener() {
             private static final long serialVersionUID = 1;
@@ -117,8 +86,8 @@ final class SessionWatch {
         ofSession.put(session, new WeakReference<>(this));
     }
 
-    /** Clears the session, and watches all entities that this detaches. */
-    static void clearAndWatch(Session cleared) {
+    /** Watches all entities of a session that is about to be cleared. */
+    static void addEntitiesOf(Session cleared) {
         var session = cleared.unwrap(SessionImplementor.class);
         SessionWatch watch = Objects.requireNonNullElseGet(of(session), () -> new SessionWatch(session));
         if (watch.lostChange != null)
@@ -127,12 +96,6 @@ final class SessionWatch {
                 + watch.lostChange.getMessage(), watch.lostChange);
         for (var managed : session.getPersistenceContextInternal().reentrantSafeEntityEntries())
             watch.entities.put(managed.getKey(), new DetachedEntity(session, managed.getKey(), managed.getValue()));
-        watch.isClaiming = true;
-        try {
-            session.clear();
-        } finally {
-            watch.isClaiming = false;
-        }
     }
 
     private static SessionWatch of(Object session) {
@@ -180,36 +143,10 @@ final class SessionWatch {
         });
     }
 
-    private void afterClear() {
-        if (!isClaiming)
-            checkEach(DetachedEntity::abandon);
-    }
-
-    private void abandon(Object entity) {
-        DetachedEntity detached = Hibernate.isInitialized(entity) ? entities.get(Hibernate.unproxy(entity)) : null;
-        if (detached != null)
-            detached.abandon().forEach(this::abandon);
-    }
-
-    private void beforeFlush() {
-        try {
-            // This runs outside EntityChecks, because applications catch the flush's own exceptions.
-            rememberingLoss(() -> entities.values().forEach(DetachedEntity::beforeFlush));
-        } catch (LinkageError error) {
-            throw EntityChecks.cannotWatch(error);
-        }
-    }
-
     private void beforeCommit() {
-        rememberingLoss(() -> {
+        try {
             checkEach(DetachedEntity::beforeCommit);
             children.values().forEach(child -> EntityChecks.run(child::beforeCommit));
-        });
-    }
-
-    private void rememberingLoss(Runnable check) {
-        try {
-            check.run();
         } catch (FenceException refusal) {
             if (refusal.reason().equals("DETACHED_ENTITY"))
                 lostChange = refusal;
@@ -218,12 +155,14 @@ final class SessionWatch {
     }
 
     /**
-     * Checks the entities when a transaction begins or is about to commit. A read-only transaction is not checked at
-     * its end, because it would not have saved any change.
+     * Checks the entities when a transaction is about to commit, also for changes from before it began. A read-only
+     * transaction is not checked, because it would not have saved any change.
      */
-    private void onTransaction(String event) {
-        if (event.equals("afterBegin"))
-            checkEach(DetachedEntity::afterBegin);
+    private void onTransaction(String event, Object[] arguments) {
+        if (event.equals("afterCompletion"))
+            wasRolledBack = !(Boolean) arguments[0];
+        else if (event.equals("afterBegin") && wasRolledBack)
+            checkEach(DetachedEntity::afterRollback);
         else if (event.equals("beforeCompletion") && !TransactionSynchronizationManager.isCurrentTransactionReadOnly())
             beforeCommit();
     }
@@ -233,23 +172,16 @@ final class SessionWatch {
             EntityChecks.run(() -> check.accept(detached));
     }
 
-    private static void listenToEvents(SessionImplementor session) {
+    private static void listenToMerges(SessionImplementor session) {
         var registry = session.getFactory().getEventEngine().getListenerRegistry();
         synchronized (registriesWithListener) {
             if (registriesWithListener.contains(registry))
                 return;
             var listener = new MergeListener();
-            // Call each listener once as a test. If it is incompatible with this version of Hibernate, it must fail
-            // here, and not in every merge or flush of the application.
+            // Call the listener once as a test. If it is incompatible with this version of Hibernate, it must fail
+            // here, and not in every merge of the application.
             listener.onMerge(new MergeEvent(listener, session.asEventSource()));
-            var context = new ContextListener();
-            context.onFlush(new FlushEvent(session.asEventSource()));
-            context.onEvict(new EvictEvent(context, session.asEventSource()));
-            context.onClear(new ClearEvent(session.asEventSource()));
             registry.prependListeners(EventType.MERGE, listener);
-            registry.prependListeners(EventType.FLUSH, context);
-            registry.prependListeners(EventType.EVICT, context);
-            registry.prependListeners(EventType.CLEAR, context);
             registriesWithListener.add(registry);
         }
     }
@@ -263,10 +195,11 @@ final class SessionWatch {
         Class<?> type = add.getParameterTypes()[0];
         requiredMethod(type, "afterBegin");
         requiredMethod(type, "beforeCompletion");
+        requiredMethod(type, "afterCompletion");
         Object observer = Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, (self, method, arguments) -> {
             if (method.getDeclaringClass() == Object.class)
                 return method.invoke(this, arguments);
-            onTransaction(method.getName());
+            onTransaction(method.getName(), arguments);
             return null;
         });
         ReflectionUtils.invokeMethod(add, session.getTransactionCoordinator(), observer);

@@ -27,8 +27,8 @@ import org.springframework.util.ClassUtils;
  * }</pre>
  *
  * Call {@code fence} before the first read. With JPA, it clears the persistence context, so use only entities that you
- * load after the last call. If you change an earlier entity in the transaction without saving it, or save one that is
- * outdated, the transaction fails with DETACHED_ENTITY.
+ * load after the last call. If you change an earlier entity without saving it, or save one that is outdated, the
+ * transaction fails with DETACHED_ENTITY.
  */
 public final class SpringFence {
     /**
