@@ -4,7 +4,7 @@ const { failCommitAfterRollback } = require("./claim-rollback");
 const { Fence, drive, storeNamed } = require("./fence");
 const { isMikroOrm } = require("./fence-drivers");
 const { frameworkOf, storeNameOf } = require("./fence-frameworks");
-const { reloadEntities, transactionOf } = require("./fence-mikroorm");
+const { detachEntities, transactionOf } = require("./fence-mikroorm");
 const { MYSQL, SQLITE, FenceError } = require("./fence-stores");
 /** @import { ClaimOptions, Grant } from "./fenced" */
 /** @import { Adapter } from "./fence-frameworks" */
@@ -45,7 +45,7 @@ function claim(given, lock, ...rest) {
       { reason: "NO_TRANSACTION" });
   }
   const claiming = claimThroughAdapter(framework.adapt(transaction), fence);
-  return failUnlessAwaited(manager ? Promise.resolve(claiming).then(() => reloadEntities(manager)) : claiming, fence);
+  return failUnlessAwaited(manager ? Promise.resolve(claiming).then(() => detachEntities(manager)) : claiming, fence);
 }
 
 /** @param {Adapter} adapter @param {Fence} fence */

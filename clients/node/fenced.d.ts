@@ -86,7 +86,7 @@ export type ClaimResult<T> =
  *
  * Pass a Drizzle, Knex, Kysely, postgres.js 4, Prisma, Sequelize or TypeORM transaction. You can also pass a pg,
  * mysql2 or better-sqlite3 connection on which you have begun a transaction. With MikroORM, pass the EntityManager,
- * whose entities the claim then reloads. Always await the claim, or it fails.
+ * which the claim then clears. Always await the claim, or it fails.
  */
 export function claim<T extends object>(transaction: T, lock: Grant | readonly Grant[], options?: ClaimOptions): ClaimResult<T>;
 /**
@@ -122,6 +122,6 @@ export function isRetryable(error: unknown): boolean;
 
 /**
  * The fence cannot protect this transaction. `reason` is IN_TRANSACTION, NO_TRANSACTION, TRANSACTION_ENDED, BLOCKED, NO_KIT,
- * NOT_CLAIMED, OTHER_CONNECTION, PENDING_CHANGES or DRIVER_RECONNECTS.
+ * NOT_CLAIMED, OTHER_CONNECTION, PENDING_CHANGES, DETACHED_ENTITY or DRIVER_RECONNECTS.
  */
 export class FenceError extends FencelockError {}

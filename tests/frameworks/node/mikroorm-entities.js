@@ -2,7 +2,7 @@
 // mikroorm-entities.js URL: programs that load entities, and use them after a claim. A rival is another lock holder.
 const assert = require("node:assert/strict");
 const { after, before, beforeEach, describe, test } = require("node:test");
-const { EntitySchema, MikroORM, RequestContext, wrap } = require("@mikro-orm/postgresql");
+const { EntitySchema, MikroORM, RequestContext } = require("@mikro-orm/postgresql");
 const { claim } = require("fencelock");
 
 const LOCK = { name: "purchase/1", token: 7 };
@@ -56,134 +56,189 @@ function program(name, run) {
   });
 }
 
-program("changes of an earlier entity, its references and its collections are saved", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  await claimed(request, (em) => {
-    purchase.state = "paid";
-    purchase.details.a = 2;
-    purchase.account.balance -= 10;
-    purchase.lines[1].cents = 21;
-    purchase.lines.remove(purchase.lines[0]);
-    purchase.lines.add(em.create(Line, { id: 3, cents: 30 }, { persist: false }));
-    purchase.tags.set([em.getReference(Tag, 2)]);
+const CHANGES = {
+  state: (purchase) => { purchase.state = "paid"; },
+  details: (purchase) => { purchase.details.a = 2; },
+  terms: (purchase) => { purchase.terms = "new"; },
+  balance: (purchase) => { purchase.account.balance -= 10; },
+  account: (purchase, em) => { purchase.account = em.getReference(Account, 2n); },
+  cents: (purchase) => { purchase.lines[0].cents++; },
+  tags: (purchase, em) => { purchase.tags.add(em.getReference(Tag, 2)); },
+};
+const everything = () => stored(`SELECT state, details::text, terms, account_id, (SELECT sum(balance) FROM account) AS a,
+  (SELECT sum(cents) FROM line) AS b, (SELECT count(*) FROM purchase_tags) FROM purchase`);
+const refusalOf = (property) => ({
+  name: "FenceError", reason: "DETACHED_ENTITY", message: new RegExp(`'${property}'.*load the entity again after the claim`),
+});
+
+for (const [property, change] of Object.entries(CHANGES)) {
+  for (const loadsCopy of [false, true]) {
+    program(`a change of an earlier entity's ${property} is refused ${loadsCopy ? "with" : "without"} a copy`, async (request) => {
+      const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING), earlier = await everything();
+      await assert.rejects(claimed(request, async (em) => {
+        if (loadsCopy) (await em.findOneOrFail(Purchase, 1, EVERYTHING)).account.balance = 1;
+        change(purchase, em);
+      }), refusalOf(property));
+      assert.deepEqual(await everything(), earlier);
+    });
+  }
+
+  for (const changed of ["earlier entity", "returned copy"]) {
+    program(`a change of the ${changed}'s ${property} after the transaction is saved by the request`, async (request) => {
+      const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING), earlier = await everything();
+      const copy = await claimed(request, (em) => {
+        em.create(Stock, { shop: 2, article: 1, count: 1 });
+        return em.findOneOrFail(Purchase, 1, EVERYTHING);
+      });
+      change(changed === "returned copy" ? copy : purchase, request);
+      await request.flush();
+      assert.notDeepEqual(await everything(), earlier);
+    });
+  }
+}
+
+// In a request context, MikroORM gives these changes to the current transaction, whichever manager has loaded the owner.
+for (const [name, change, lines] of [
+  ["removal from", ({ lines }) => lines.remove(lines.find((line) => line.id === 1)), ["2"]],
+  ["addition to", ({ lines }, em) => lines.add(em.create(Line, { id: 3, cents: 30 }, { persist: false })), ["1", "2", "3"]],
+]) {
+  const storedLines = () => stored("SELECT id FROM line ORDER BY id");
+
+  program(`the ${name} an earlier one-to-many collection is saved or refused`, async (request) => {
+    const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING), changing = claimed(request, (em) => change(purchase, em));
+    await (request === orm.em ? changing : assert.rejects(changing, refusalOf("lines")));
+    assert.deepEqual(await storedLines(), request === orm.em ? lines : ["1", "2"]);
   });
-  assert.deepEqual(await stored("SELECT state, details->>'a' FROM purchase"), ["paid 2"]);
-  assert.deepEqual(await stored("SELECT balance FROM account ORDER BY id"), ["90", "200"]);
-  assert.deepEqual(await stored("SELECT id, cents FROM line ORDER BY id"), ["2 21", "3 30"]);
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), ["2"]);
-});
 
-program("an unloaded reference and an unloaded collection can be changed", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1);
-  await claimed(request, (em) => {
-    purchase.account.balance = 5;
-    purchase.tags.add(em.getReference(Tag, 2));
-  });
-  assert.deepEqual(await stored("SELECT balance FROM account WHERE id = 1"), ["5"]);
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags ORDER BY 1"), ["1", "2"]);
-});
+  for (const changed of ["earlier entity", "returned copy"]) {
+    program(`the ${name} the ${changed}'s collection after the transaction is saved by the request`, async (request) => {
+      const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+      const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
+      change(changed === "returned copy" ? copy : purchase, request);
+      await request.flush();
+      assert.deepEqual(await storedLines(), lines);
+    });
+  }
+}
 
-program("a lazy load runs in the transaction, and afterwards in the request", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1);
-  await claimed(request, async (em) => {
-    await em.execute("UPDATE account SET balance = 1");
-    assert.equal((await purchase.payer.load()).balance, 1);
-  });
-  assert.deepEqual(idsOf(await purchase.tags.load()), [1]);
-  await assert.rejects(claimed(request, () => assert.fail("a rollback")), /a rollback/);
-  assert.deepEqual(idsOf(await purchase.lines.load({ orderBy: { id: "asc" } })), [1, 2]);
-});
-
-program("a change after the transaction is saved by the request", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1);
-  await claimed(request);
-  purchase.state = "paid";
-  await request.flush();
-  assert.deepEqual(await stored("SELECT state FROM purchase"), ["paid"]);
-});
-
-program("entities that are created and removed before a second claim stay so", async (request) => {
-  const line = await request.findOneOrFail(Line, 1);
-  await claimed(request, async (em) => {
-    const account = em.create(Account, { id: 3n, balance: 1 });
-    await em.remove(line).flush();
-    await claim(em, LOCK);
-    account.balance = 2;
-  });
-  assert.deepEqual(await stored("SELECT balance FROM account WHERE id = 3"), ["2"]);
-  assert.deepEqual(await stored("SELECT id FROM line"), ["2"]);
-});
-
-program("outdated values are replaced, and are not written back", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING), stocks = await request.findAll(Stock);
-  await rival(`UPDATE account SET balance = 50 WHERE id = 1; UPDATE stock SET count = 4;
-    UPDATE purchase SET note = NULL, terms = 'new', details = '{"b": 1}'`);
-  await claimed(request, async (em) => {
-    assert.deepEqual([purchase.note, purchase.terms, purchase.details], [null, "new", { b: 1 }]);
-    assert.deepEqual(stocks.map(({ count }) => count), [4, 4]);
-    assert.equal(await em.findOneOrFail(Account, 1n), purchase.account);
-    queries = [];
-    purchase.account.balance -= 10;
-  });
-  assert.deepEqual(await stored("SELECT balance FROM account WHERE id = 1"), ["40"]);
-  assert.equal(queries.filter((line) => /update|insert|delete/i.test(line)).length, 1);
-});
-
-program("loaded relations get their new targets and items", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  await rival(`UPDATE purchase SET account_id = 2, payer_id = 2; UPDATE purchase_tags SET tag_id = 2;
-    DELETE FROM line WHERE id = 1; INSERT INTO line (id, cents, purchase_id) VALUES (3, 30, 1)`);
-  await claimed(request, () => {
-    assert.deepEqual([purchase.account.balance, purchase.payer.getEntity().balance], [200, 200]);
-    assert.deepEqual([idsOf(purchase.lines), idsOf(purchase.tags)], [[2, 3], [2]]);
-  });
-  assert.deepEqual(await stored("SELECT id FROM line ORDER BY id"), ["2", "3"]);
-});
-
-program("a collection keeps its order, and forgets its count", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1);
-  await purchase.lines.load({ orderBy: { id: "desc" } });
-  assert.equal(await purchase.tags.loadCount(), 1);
-  await rival("INSERT INTO purchase_tags VALUES (1, 2)");
-  await claimed(request, async () => assert.deepEqual([idsOf(purchase.lines), await purchase.tags.loadCount()], [[2, 1], 2]));
-});
-
-program("a collection that was loaded with a condition does not gain the other items", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1);
-  await purchase.lines.load({ where: { cents: 10 } });
-  await claimed(request, async () => {
-    assert.throws(() => purchase.lines.getItems(), /not initialized/);
-    assert.deepEqual(idsOf(await purchase.lines.load({ where: { cents: 20 } })), [2]);
-  });
-});
-
-program("a row that is deleted or filtered out is not found, and does not return", async (request) => {
-  const line = await request.findOneOrFail(Line, 1);
-  await request.findOneOrFail(Purchase, 1);
-  await rival("DELETE FROM line WHERE id = 1; UPDATE purchase SET state = 'cancelled'");
-  await claimed(request, async (em) => {
-    assert.deepEqual([await em.findOne(Line, 1), await em.findOne(Purchase, 1)], [null, null]);
-    line.cents = 11;
-    em.persist(line);
-  });
-  assert.deepEqual(await stored("SELECT id FROM line"), ["2"]);
-});
-
-program("an entity that was loaded without its filter can be changed", async (request) => {
-  await rival("UPDATE purchase SET state = 'cancelled'");
-  const purchase = await request.findOneOrFail(Purchase, 1, { filters: false });
-  await claimed(request, () => { purchase.state = "open"; });
-  assert.deepEqual(await stored("SELECT state FROM purchase"), ["open"]);
-});
-
-program("the JSON of an entity gains no field", async (request) => {
-  for (const options of [{ fields: ["state"] }, { exclude: ["note"] }, { populate: ["lines"] }]) {
+program("a change of an unloaded reference or an unloaded collection is refused", async (request) => {
+  for (const [property, change] of [["balance", ({ account }) => { account.balance = 5; }], ["tags", CHANGES.tags]]) {
     request.clear();
-    const purchase = await request.findOneOrFail(Purchase, 1, options), json = wrap(purchase).toObject();
-    await claimed(request);
-    assert.deepEqual(wrap(purchase).toObject(), json);
+    const purchase = await request.findOneOrFail(Purchase, 1);
+    await assert.rejects(claimed(request, (em) => change(purchase, em)), refusalOf(property));
   }
 });
+
+program("persist() does not write a value that was computed from an outdated one", async (request) => {
+  const account = await request.findOneOrFail(Account, 1n);
+  await rival("UPDATE account SET balance = 50");
+  await assert.rejects(claimed(request, (em) => {
+    account.balance -= 10;
+    em.persist(account);
+  }), refusalOf("balance"));
+});
+
+program("a new entity can refer to an earlier one", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  await claimed(request, (em) => { em.create(Line, { id: 3, cents: 30, purchase }); });
+  assert.deepEqual(await stored("SELECT id FROM line ORDER BY id"), ["1", "2", "3"]);
+});
+
+program("a second claim still refuses a change from before the first, even if the error is caught", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  await assert.rejects(claimed(request, async (em) => {
+    await claim(em, LOCK);
+    purchase.state = "paid";
+    await em.flush().catch(() => {});
+  }), refusalOf("state"));
+});
+
+program("the next claimed transaction refuses a change of a returned copy", async (request) => {
+  await request.findOneOrFail(Account, 1n);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Account, 1n));
+  await assert.rejects(claimed(request, () => { copy.balance = 1; }), refusalOf("balance"));
+});
+
+program("with begin() and commit(), a change after the transactions is refused", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  for (let i = 0; i < 2; i++) {
+    await request.begin();
+    await claim(request, LOCK);
+    await request.commit();
+  }
+  purchase.state = "paid";
+  await assert.rejects(request.flush(), refusalOf("state"));
+});
+
+program("the transaction reads current rows, and no outdated value is written back", async (request) => {
+  await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  await rival("UPDATE account SET balance = 50; UPDATE purchase SET terms = 'new'; DELETE FROM line WHERE id = 1");
+  await claimed(request, async (em) => {
+    const purchase = await em.findOneOrFail(Purchase, 1, EVERYTHING);
+    assert.deepEqual([purchase.terms, idsOf(purchase.lines), await em.findOne(Line, 1)], ["new", [2], null]);
+    purchase.account.balance -= 10;
+  });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT balance, terms, (SELECT sum(id) FROM line) FROM account, purchase WHERE account.id = 1"),
+    ["40 new 2"]);
+});
+
+for (const claims of [true, false]) {
+  const title = (name) => (claims ? name : `control without a claim: ${name}`);
+  const transact = (request, work) => (claims ? claimed(request, work) : request.transactional(work));
+
+  program(title("concurrent transactions of a request keep each other's changes"), async (request) => {
+    await request.findAll(Account);
+    const begun = Promise.withResolvers(), secondHasClaimed = Promise.withResolvers(), firstHasEnded = Promise.withResolvers();
+    // The second claim waits for this transaction, so it ends while the first transaction has an unflushed change.
+    const blocker = orm.em.fork(), lock = { name: "account/2", token: 7 };
+    await blocker.begin();
+    await claim(blocker, lock);
+    await Promise.all([
+      transact(request, async (em) => {
+        await begun.promise;
+        (await em.findOneOrFail(Account, 1n)).balance = 0;
+        await blocker.commit();
+        await secondHasClaimed.promise;
+      }).finally(firstHasEnded.resolve),
+      request.transactional(async (em) => {
+        begun.resolve();
+        await Promise.resolve(claims && claim(em, lock)).finally(secondHasClaimed.resolve);
+        await firstHasEnded.promise; // The first transaction is now merged into the entities that this one has detached.
+        (await em.findOneOrFail(Account, 2n)).balance = 0;
+      }, { flushMode: "commit" }), // Otherwise, a query could flush the first transaction's change, depending on timing.
+    ]);
+    assert.deepEqual(await stored("SELECT balance FROM account"), ["0", "0"]);
+  });
+
+  program(title("eight concurrent payments of a request's list are all marked"), async (request) => {
+    await rival("INSERT INTO line (id, cents, purchase_id) SELECT generate_series(3, 8), 1, 1");
+    const due = await request.findAll(Line, { populate: ["purchase"] });
+    await Promise.all(due.map(({ id }) => request.transactional(async (em) => {
+      if (claims) await claim(em, { name: `line/${id}`, token: 7 });
+      (await em.findOneOrFail(Line, id)).cents = 0;
+      await em.execute("INSERT INTO stock VALUES (2, ?, 1)", [id]);
+    })));
+    assert.deepEqual(await stored("SELECT sum(cents), (SELECT count(*) FROM stock WHERE shop = 2) FROM line"), ["0 8"]);
+  });
+
+  program(title("an entity from before the transaction can be compared with the current row"), async (request) => {
+    const shown = await request.findOneOrFail(Line, 1);
+    await rival("UPDATE line SET cents = 900");
+    await request.transactional(async (em) => {
+      if (claims) await claim(em, LOCK);
+      assert.deepEqual([shown.cents, (await em.findOneOrFail(Line, 1)).cents], [10, 900]);
+    }, { clear: !claims });
+  });
+
+  program(title("a job does not read its whole list again for each item"), async (request) => {
+    const lines = await request.findAll(Line);
+    queries = [];
+    for (const { id } of lines) await transact(request, async (em) => { (await em.findOneOrFail(Line, id)).cents = 0; });
+    assert.deepEqual(queries.filter((line) => /select .* from "line"/.test(line) && !line.includes("limit")), []);
+    assert.deepEqual(await stored("SELECT sum(cents) FROM line"), ["0"]);
+  });
+}
 
 program("a refused claim leaves the changes for the next flush", async (request) => {
   const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
@@ -227,11 +282,3 @@ for (const flushes of [false, true]) {
     assert.deepEqual(await state(), ["open paid 2 90 5 2"]);
   });
 }
-
-program("the number of queries does not grow with the entities", async (request) => {
-  await rival("INSERT INTO line (id, cents, purchase_id) SELECT generate_series(3, 100), 1, 1");
-  await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
-  queries = [];
-  await claimed(request);
-  assert.equal(queries.filter((line) => /from "(purchase|line)"/.test(line)).length, 3);
-});

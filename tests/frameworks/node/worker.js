@@ -32,8 +32,8 @@ const reach = (key, step) => fetch(`${process.env.STEPS}/${key}/${step}`);
 const payWith = (names) => evaluate(`${recipe}; return pay`, { ...fencelock, ...shop.names, pool, ...names });
 
 /**
- * With the recipe's own queries, so that a cache of the framework would have these rows. It returns a copy, which stays
- * outdated for the controls even if a claim reloads the entity.
+ * With the recipe's own queries, so that a cache of the framework would have these rows. It returns plain values, which
+ * the controls can use without changing an entity from before the claim.
  */
 async function loadAccount(id) {
   let loaded;
