@@ -18,12 +18,19 @@ const detachedFrom = new WeakMap();
  * @type {WeakMap<object, any>}
  */
 const copyOf = new WeakMap();
+/**
+ * The entities whose change has made a transaction fail. MikroORM keeps changes at a rollback, so the request's next flush
+ * would save them without the claim, and without the rest of their transaction.
+ * @type {WeakSet<object>}
+ */
+const refused = new WeakSet();
 
 /** There is only one subscriber, because MikroORM cannot remove any, and ignores one that it already has. */
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any }} */ { em }) {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
+    refuseRemains(em);
     for (const copy of copiesIn(em)) if (changesOf(em, copy).length > 0) em.persist(copy);
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
@@ -89,13 +96,32 @@ function detachEntities(given) {
 
 /** @param {any} manager @param {(manager: any, entity: any) => string[]} findChanges */
 function refuseChanges(manager, findChanges) {
-  for (const entity of detachedEntitiesOf(manager)) {
-    const [property] = findChanges(manager, entity), helper = entity.__helper;
-    if (!property) continue;
-    throw new FenceError(`${helper.__meta.className} ${helper.getSerializedPrimaryKey()} was loaded before a claim, which has ` +
-      `detached it, so the change of '${property}' cannot be saved: load the entity again after the claim, and change that copy`,
-    { reason: "DETACHED_ENTITY" });
+  const detached = detachedEntitiesOf(manager), culprit = detached.find((entity) => findChanges(manager, entity).length > 0);
+  if (!culprit) return;
+  for (const entity of detached.filter((entity) => changesOf(manager, entity).length > 0)) {
+    refused.add(entity);
+    entity.__helper.__em?.getEventManager().registerSubscriber(SUBSCRIBER);
   }
+  throw new FenceError(`${nameOf(culprit)} was loaded before a claim, which has detached it, so the change of ` +
+    `'${findChanges(manager, culprit)[0]}' cannot be saved: load the entity again after the claim, and change that copy`,
+  { reason: "DETACHED_ENTITY" });
+}
+
+/** Fails if the manager still has a change that was refused. @param {any} manager */
+function refuseRemains(manager) {
+  for (const entity of [...entitiesOf(manager), ...copiesIn(manager)].filter((entity) => refused.has(entity))) {
+    const [property] = changesOf(manager, entity);
+    if (property) {
+      throw new FenceError(`${nameOf(entity)} still has a change of '${property}' for which a claimed transaction was rolled back, ` +
+        "so this flush could save half of that work: call `em.clear()`, and load the entities again", { reason: "DETACHED_ENTITY" });
+    }
+    refused.delete(entity);
+  }
+}
+
+/** @param {any} entity */
+function nameOf({ __helper: helper }) {
+  return `${helper.__meta.className} ${helper.getSerializedPrimaryKey()}`;
 }
 
 /**

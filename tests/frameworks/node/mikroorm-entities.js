@@ -83,6 +83,20 @@ for (const [property, change] of Object.entries(CHANGES)) {
     });
   }
 
+  program(`the request does not save a refused change of ${property} without its transaction`, async (request) => {
+    const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING), earlier = await everything();
+    await assert.rejects(claimed(request, (em) => change(purchase, em)), refusalOf(property));
+    const rolledBack = { reason: "DETACHED_ENTITY", message: /rolled back.*em\.clear\(\)/ };
+    await assert.rejects(request.flush(), rolledBack);
+    await assert.rejects(claimed(request), { reason: "PENDING_CHANGES" });
+    await assert.rejects(request.transactional(() => {}), rolledBack);
+    assert.deepEqual(await everything(), earlier);
+    request.clear();
+    await claimed(request, async (em) => change(await em.findOneOrFail(Purchase, 1, EVERYTHING), em));
+    await request.flush();
+    assert.notDeepEqual(await everything(), earlier);
+  });
+
   for (const changed of ["earlier entity", "returned copy"]) {
     program(`a change of the ${changed}'s ${property} after the transaction is saved by the request`, async (request) => {
       const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING), earlier = await everything();
@@ -136,6 +150,18 @@ program("persist() does not write a value that was computed from an outdated one
     account.balance -= 10;
     em.persist(account);
   }), refusalOf("balance"));
+});
+
+program("the request flushes again once it has refreshed every refused entity", async (request) => {
+  const [first, second] = await request.findAll(Line, { orderBy: { id: "asc" } });
+  await assert.rejects(claimed(request, () => { first.cents = second.cents = 0; }), refusalOf("cents"));
+  await request.refresh(first);
+  await assert.rejects(request.flush(), { reason: "DETACHED_ENTITY", message: /Line 2/ });
+  await request.refresh(second);
+  await request.flush();
+  second.cents = 5;
+  await request.flush();
+  assert.deepEqual(await stored("SELECT cents FROM line ORDER BY id"), ["10", "5"]);
 });
 
 program("a new entity can refer to an earlier one", async (request) => {
