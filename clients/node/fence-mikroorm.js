@@ -30,8 +30,15 @@ const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any }} */ { em }) {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
-    refuseRemains(em);
     for (const copy of copiesIn(em)) if (changesOf(em, copy).length > 0) em.persist(copy);
+  },
+  // Only now does the unit of work have the entities that a cascade reaches.
+  onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
+    const changed = uow.getChangeSets().map((/** @type {{ entity: any }} */ { entity }) => entity);
+    const entity = [...entitiesOf(em), ...copiesIn(em), ...changed].find((candidate) => refused.has(candidate));
+    if (!entity) return;
+    throw new FenceError(`a claimed transaction was rolled back for a change of ${nameOf(entity)}, so this flush could save half ` +
+      "of its work: correct that transaction, and use none of the request's entities again", { reason: "DETACHED_ENTITY" });
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
   // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
@@ -105,18 +112,6 @@ function refuseChanges(manager, findChanges) {
   throw new FenceError(`${nameOf(culprit)} was loaded before a claim, which has detached it, so the change of ` +
     `'${findChanges(manager, culprit)[0]}' cannot be saved: load the entity again after the claim, and change that copy`,
   { reason: "DETACHED_ENTITY" });
-}
-
-/** Fails if the manager still has a change that was refused. @param {any} manager */
-function refuseRemains(manager) {
-  for (const entity of [...entitiesOf(manager), ...copiesIn(manager)].filter((entity) => refused.has(entity))) {
-    const [property] = changesOf(manager, entity);
-    if (property) {
-      throw new FenceError(`${nameOf(entity)} still has a change of '${property}' for which a claimed transaction was rolled back, ` +
-        "so this flush could save half of that work: call `em.clear()`, and load the entities again", { reason: "DETACHED_ENTITY" });
-    }
-    refused.delete(entity);
-  }
 }
 
 /** @param {any} entity */

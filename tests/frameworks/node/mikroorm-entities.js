@@ -70,6 +70,7 @@ const everything = () => stored(`SELECT state, details::text, terms, account_id,
 const refusalOf = (property) => ({
   name: "FenceError", reason: "DETACHED_ENTITY", message: new RegExp(`'${property}'.*load the entity again after the claim`),
 });
+const ROLLED_BACK = { reason: "DETACHED_ENTITY", message: /rolled back.*correct that transaction/ };
 
 for (const [property, change] of Object.entries(CHANGES)) {
   for (const loadsCopy of [false, true]) {
@@ -86,14 +87,10 @@ for (const [property, change] of Object.entries(CHANGES)) {
   program(`the request does not save a refused change of ${property} without its transaction`, async (request) => {
     const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING), earlier = await everything();
     await assert.rejects(claimed(request, (em) => change(purchase, em)), refusalOf(property));
-    const rolledBack = { reason: "DETACHED_ENTITY", message: /rolled back.*em\.clear\(\)/ };
-    await assert.rejects(request.flush(), rolledBack);
-    await assert.rejects(claimed(request), { reason: "PENDING_CHANGES" });
-    await assert.rejects(request.transactional(() => {}), rolledBack);
+    for (let attempt = 0; attempt < 2; attempt++) await assert.rejects(request.flush(), ROLLED_BACK);
+    await assert.rejects(request.transactional(() => {}), ROLLED_BACK);
     assert.deepEqual(await everything(), earlier);
-    request.clear();
-    await claimed(request, async (em) => change(await em.findOneOrFail(Purchase, 1, EVERYTHING), em));
-    await request.flush();
+    await claimed(orm.em.fork(), async (em) => change(await em.findOneOrFail(Purchase, 1, EVERYTHING), em));
     assert.notDeepEqual(await everything(), earlier);
   });
 
@@ -152,16 +149,29 @@ program("persist() does not write a value that was computed from an outdated one
   }), refusalOf("balance"));
 });
 
-program("the request flushes again once it has refreshed every refused entity", async (request) => {
+for (const [name, save] of Object.entries({
+  "a cascade": (em, purchase) => em.create(Line, { id: 3, cents: 0, purchase }),
+  "persist()": (em, purchase) => em.persist(purchase),
+})) {
+  program(`${name} does not save a refused change in a fork, or after clear()`, async (request) => {
+    for (const forks of [true, false]) {
+      const purchase = await request.findOneOrFail(Purchase, 1);
+      await assert.rejects(claimed(request, () => CHANGES.state(purchase)), refusalOf("state"));
+      request.clear();
+      const em = forks ? request.fork() : request;
+      save(em, purchase);
+      await assert.rejects(em.flush(), ROLLED_BACK);
+      assert.deepEqual(await stored("SELECT state FROM purchase"), ["open"]);
+    }
+  });
+}
+
+program("refresh() of the refused entity does not let the request save the rest of the work", async (request) => {
   const [first, second] = await request.findAll(Line, { orderBy: { id: "asc" } });
   await assert.rejects(claimed(request, () => { first.cents = second.cents = 0; }), refusalOf("cents"));
   await request.refresh(first);
-  await assert.rejects(request.flush(), { reason: "DETACHED_ENTITY", message: /Line 2/ });
-  await request.refresh(second);
-  await request.flush();
-  second.cents = 5;
-  await request.flush();
-  assert.deepEqual(await stored("SELECT cents FROM line ORDER BY id"), ["10", "5"]);
+  await assert.rejects(request.flush(), ROLLED_BACK);
+  assert.deepEqual(await stored("SELECT cents FROM line ORDER BY id"), ["10", "20"]);
 });
 
 program("a new entity can refer to an earlier one", async (request) => {
