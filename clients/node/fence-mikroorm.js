@@ -110,7 +110,8 @@ function refuseChanges(manager, findChanges) {
     entity.__helper.__em?.getEventManager().registerSubscriber(SUBSCRIBER);
   }
   throw new FenceError(`${nameOf(culprit)} was loaded before a claim, which has detached it, so the change of ` +
-    `'${findChanges(manager, culprit)[0]}' cannot be saved: load the entity again after the claim, and change that copy`,
+    `'${findChanges(manager, culprit)[0]}' cannot be saved: load the entity again after the claim, and change that copy. ` +
+    "Let this request fail, because its entities hold half of the work",
   { reason: "DETACHED_ENTITY" });
 }
 
