@@ -90,9 +90,9 @@ JAVA_CLAIM = {
 SPRING = {
     "dev/fencelock/spring/PersistenceContexts.java": [
         ("drops_pending_changes", "PendingChanges.refuse(session);", ""),
+        ("keeps_cached_entities", "session.clear();", ""),
     ],
     "dev/fencelock/spring/SessionWatch.java": [
-        ("keeps_cached_entities", "session.clear();", ""),
         ("commits_without_lost_change", "checkEach(DetachedEntity::beforeCommit);", ""),
         ("saves_outdated_entity", "beforeMerge(merging, entity);", "return;"),
     ],
