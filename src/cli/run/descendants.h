@@ -30,8 +30,8 @@ bool descendants_have_ended(struct descendants *d);
  * it. */
 void descendants_signal(int signal, uint64_t until_ms);
 /* The two halves of descendants_signal(), for a signal that someone else has sent to a process
- * group. The first notes the descendants that exist now. The second signals those of them that are
- * not in `group`. */
+ * group. The first notes the descendants that exist now. The second signals each noted process
+ * outside `group`. */
 void descendants_note(uint64_t until_ms);
 void descendants_signal_outside(pid_t group, int signal, uint64_t until_ms);
 /* Completes the last descendants_signal(): signals each process that it did not reach and whose

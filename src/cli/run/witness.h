@@ -35,8 +35,8 @@ bool witness_confirms(struct witness *witness, int signal);
 void witness_drop_unmatched(struct witness *witness);
 /* For the supervisor and the guard, which are outside the group. If the calling process got the
  * message's signal too, the sender chose its targets in another way, and this clears `is_to_group`.
- * Our process IDs lie between those of the main process and the witness, so a sender that works
- * through a sorted list has been here before it has reached both. */
+ * Both start after the main process and before the witness, so a sender that goes by process ID
+ * signals them before it has reached both of the others. */
 void witness_rule_out_others(struct run_message *message);
 
 #endif
