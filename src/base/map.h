@@ -27,7 +27,7 @@ typedef bool (*fl_map_match)(const void *value, const void *key);
 void fl_map_deinit(struct fl_map *map);
 /* The value, or NULL. */
 void *fl_map_find(const struct fl_map *map, uint64_t hash, fl_map_match match, const void *key);
-/* `value` must not be NULL, and the map must not contain an equal value (this is not checked). */
+/* `value` must not be NULL, nor in the map. Of several equal values, fl_map_find() returns any. */
 void fl_map_insert(struct fl_map *map, uint64_t hash, void *value);
 /* Removes the pointer; returns whether it was in the map. Shrinks a mostly empty map. */
 bool fl_map_remove(struct fl_map *map, uint64_t hash, const void *value);

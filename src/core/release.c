@@ -2,6 +2,7 @@
 #include "core/internal.h"
 
 #include "base/assert.h"
+#include "core/handover.h"
 
 static void end_hold(struct fl_machine *m, fl_handle claim, enum fl_cause cause,
                      const struct fl_command *command)
@@ -155,6 +156,14 @@ static bool speaks_for(const struct fl_machine *m, struct fl_str identity,
         return true;
     return fl_str_equal(identity, fl_session_caller(session)) &&
            (identity.len != 0 || fl_session_may_take(m, session, name));
+}
+
+bool fl_machine_will_release(const struct fl_machine *m, const struct fl_command *command)
+{
+    const struct session *session = fl_session_find(m, command->session);
+    fl_handle hold = find_released(m, command->name, command->token);
+
+    return hold != 0 && session_of(m, hold) == session && !fl_claim_is_broken(m, hold);
 }
 
 bool fl_machine_has_hold(const struct fl_machine *m, struct fl_str name, fl_token token)

@@ -72,6 +72,7 @@ fl_answer_opened(struct fl_arena *arena, struct fl_request_place page, const str
 
     opened->session_id = fl_wire_session(arena, reply->session.id);
     opened->ttl_ms = reply->session.ttl_ms;
+    opened->promises_releases = true;
     if (page.key != 0)
         opened->page_token = fl_page_of_place(arena, page);
     if (reply->session.more)

@@ -30,7 +30,7 @@ static void batch_clear(struct batch *batch)
     fl_arena_deinit(&batch->texts);
     batch->n = batch->bytes = 0;
     batch->index = 0;
-    batch->hands_over = false;
+    batch->hands_over = batch->has_inherited_release = false;
 }
 
 static void batch_free(struct batch *batch)
@@ -49,6 +49,8 @@ static struct batch *batch_append(struct fl_node *node)
     struct batch *batch = node->spare != NULL ? node->spare : fl_xcalloc(1, sizeof *batch);
 
     fl_arena_init(&batch->texts);
+    fl_list_init(&batch->deferred);
+    batch->serial = ++node->promises.last_serial;
     batch->patient_until_ms = node->now_ms + PATIENCE_MS;
     node->spare = NULL;
     node->n_batches++;
@@ -142,6 +144,7 @@ void fl_node__batch_add_to(struct fl_node *node, struct batch *batch,
         fl_node__share_of_leader(node, batch, command->session);
     }
     batch->hands_over = batch->hands_over || fl_machine_hands_over(node->machine, command);
+    fl_node__promises_note_command(node, batch, command, owner);
     batch->n++;
     batch->bytes += size_of(command);
 }
@@ -179,6 +182,7 @@ static void batch_drop(struct fl_node *node, struct batch *batch)
     FL_ASSERT(node->n_batches > 0);
     fl_list_remove(&batch->in_node);
     node->n_batches--;
+    node->promises.done_serial = batch->serial;
     if (node->in_flight == batch)
         node->in_flight = NULL;
     fl_node__quotas_release(node, batch);
@@ -193,6 +197,7 @@ static void batch_drop(struct fl_node *node, struct batch *batch)
 static void batch_refuse(struct fl_node *node, struct batch *batch)
 {
     FL_ASSERT(batch->index == 0);
+    fl_node__promises_refused(node, batch);
     for (size_t i = 0; i < batch->n; i++) {
         const struct fl_command *command = &batch->commands[i];
 
@@ -220,10 +225,10 @@ static bool is_awaited(const struct fl_node *node, const struct batch *batch)
         return true;
     for (size_t i = 0; i < batch->n; i++) {
         const struct fl_command *command = &batch->commands[i];
-        bool is_background = batch->owners[i] != NULL && batch->owners[i]->is_background;
+        bool is_promised = batch->owners[i] != NULL && batch->owners[i]->is_promised;
 
-        if (is_background ? fl_machine_hands_over(node->machine, command)
-                          : !fl_machine_only_queues(node->machine, command))
+        if (is_promised ? fl_machine_hands_over(node->machine, command)
+                        : !fl_machine_only_queues(node->machine, command))
             return true;
     }
     return false;
@@ -284,6 +289,7 @@ void fl_node__batch_done(struct fl_node *node)
 
         node->full_batch_ms = (3 * node->full_batch_ms + took_ms) / 4;
     }
+    fl_node__promises_committed(node, node->in_flight);
     batch_drop(node, node->in_flight);
     next = first_batch(node);
     fl_pace_applied(&node->pace, node->now_ms, n_applied, next != NULL ? next->n : 0);

@@ -45,8 +45,7 @@ static void count_command(struct batch *batch, uint64_t key)
     share->n++;
 }
 
-/* With one waiting entry, there is nothing to pass. */
-static bool has_queue(const struct fl_node *node)
+bool fl_node__has_queue(const struct fl_node *node)
 {
     return node->n_batches > 1u + (node->in_flight != NULL);
 }
@@ -67,7 +66,7 @@ struct batch *fl_node__batch_ahead(const struct fl_node *node, struct fl_str ide
     uint64_t identity_key, session_key;
     struct batch *earliest = NULL;
 
-    if (identity.len == 0 || !has_queue(node))
+    if (identity.len == 0 || !fl_node__has_queue(node))
         return NULL;
     identity_key = key_of_identity(node, identity);
     session_key = fl_node__session_hash(node, command->session);
@@ -79,7 +78,7 @@ struct batch *fl_node__batch_ahead(const struct fl_node *node, struct fl_str ide
             break;
         if (n < little && fl_node__batch_has_reserve(node, batch, command))
             earliest = batch;
-        if (n != 0 || count_of(batch, session_key) != 0)
+        if (n != 0 || count_of(batch, session_key) != 0 || batch->has_inherited_release)
             break;
     }
     return earliest != NULL && !is_shared_session(node, command->session) ? earliest : NULL;
@@ -88,13 +87,13 @@ struct batch *fl_node__batch_ahead(const struct fl_node *node, struct fl_str ide
 void fl_node__share_of_identity(const struct fl_node *node, struct batch *batch,
                                 struct fl_str identity)
 {
-    if (identity.len != 0 && has_queue(node))
+    if (identity.len != 0 && fl_node__has_queue(node))
         count_command(batch, key_of_identity(node, identity));
 }
 
 void fl_node__share_of_leader(const struct fl_node *node, struct batch *batch,
                               struct fl_session_id session)
 {
-    if (!fl_session_id_is_none(session) && has_queue(node))
+    if (!fl_session_id_is_none(session) && fl_node__has_queue(node))
         count_command(batch, fl_node__session_hash(node, session));
 }

@@ -22,6 +22,7 @@ node_sources = files(
     'outages.c',
     'pace.c',
     'placement.c',
+    'promises.c',
     'queues.c',
     'quotas.c',
     'reads.c',

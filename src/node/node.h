@@ -23,7 +23,7 @@
  *   N7  One batch is in flight: commands that arrive meanwhile go into the next entry (group
  *       commit). A pause gathers more if commits are quick or very slow, or if the answered clients
  *       return (pace.h). Commands that nobody waits for start no entry for 5 ms: an acquire that
- *       joins a queue, and a background release of a name without waiters.
+ *       joins a queue, and a promised release of a name without waiters.
  *   N8  Heartbeats wait only for their confirmation, and N4 (C06).
  *   N9  An acquire whose gateway is lost is cancelled after 10 s, unless it is repeated (L11).
  *       For a waiting lease, the state counts this time (I14). A request that was granted before
@@ -37,7 +37,11 @@
  *       While one counts, no strict lock replaces a fast one. The leader ends those that did,
  *       as an operator would. Gateways that reach different servers by it all refuse.
  *   N13 An identity that sends little passes the queue of entries, but never its own earlier
- *       commands, nor the leader's commands about its session (fair_share.c). */
+ *       commands, nor the leader's commands about its session (fair_share.c).
+ *   N14 A release from a stream may be promised: answered once when it is in order, and again when
+ *       it is committed. No read, refusal or quota at this leader contradicts a promise.
+ *   N15 A new leader shows an inherited hold, refuses a request because of it, or takes it away
+ *       only when its session has repeated its releases, or after a second (promises.c). */
 #ifndef FL_NODE_NODE_H
 #define FL_NODE_NODE_H
 
@@ -183,6 +187,8 @@ void fl_node_set_strict_prefixes(struct fl_node *node, struct fl_str prefixes);
 /* The newest format level that all members support (core/command.h). A leader refuses a command
  * that would begin a higher one. */
 void fl_node_set_level(struct fl_node *node, uint16_t level);
+/* Whether every voter would follow N15 as the next leader. By default, nothing is promised. */
+void fl_node_allow_promises(struct fl_node *node, bool are_allowed);
 /* Copied. Applies to new requests: a client above a new quota keeps its locks, but gets no more. */
 void fl_node_set_quotas(struct fl_node *node, const struct fl_quotas *quotas);
 /* The minimum time between entries with several commands: commands that arrive meanwhile share the

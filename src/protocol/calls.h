@@ -39,15 +39,16 @@ enum fl_call_way {
 enum fl_call_rate { FL_CALL_UNLIMITED, FL_CALL_BY_PEER, FL_CALL_BY_CLIENT_AND_NAME };
 
 enum fl_call_trait {
-    FL_CALL_USES_SESSION = 1, /* only the session's owner may */
-    FL_CALL_FOR_ANY_NAME = 2, /* the right on any name is enough */
-    FL_CALL_KEEPS = 4,        /* keeps a session alive or releases: never refused for load */
-    FL_CALL_GRANTS = 8,       /* makes the state grow: refused on a full disk or under overload */
-    FL_CALL_IS_ORDER = 16,    /* an operator's command: written to the audit log */
-    FL_CALL_AT_HOME = 32,     /* refused if another cluster grants the name. Not ACQUIRE: there the
-                               * state machine decides, at one point of the log */
-    FL_CALL_IS_LARGE = 64,    /* its message can have as many bytes as a placement table */
-    FL_CALL_ON_ACCESS = 128,  /* about the access document: also for FL_OPERATOR */
+    FL_CALL_USES_SESSION = 1,  /* only the session's owner may */
+    FL_CALL_FOR_ANY_NAME = 2,  /* the right on any name is enough */
+    FL_CALL_KEEPS = 4,         /* keeps a session alive or releases: never refused for load */
+    FL_CALL_GRANTS = 8,        /* makes the state grow: refused on a full disk or under overload */
+    FL_CALL_IS_ORDER = 16,     /* an operator's command: written to the audit log */
+    FL_CALL_AT_HOME = 32,      /* refused if another cluster grants the name. Not ACQUIRE: there the
+                                * state machine decides, at one point of the log */
+    FL_CALL_IS_LARGE = 64,     /* its message can have as many bytes as a placement table */
+    FL_CALL_ON_ACCESS = 128,   /* about the access document: also for FL_OPERATOR */
+    FL_CALL_SHOWS_HOLDS = 256, /* a read whose answer must reflect promised releases (N14) */
 };
 
 struct fl_call {

@@ -257,6 +257,7 @@ static void apply_gossip(struct fl_member *m, const struct fl_member_info *membe
     fl_node_set_refusal(m->node, m->refusal);
     m->membership.level = fl_machine_level(fl_node_machine(m->node));
     use_level(m, view.level);
+    fl_member__allow_promises(m);
     hand_over_if_unfit(m);
     /* While new locks are refused, the remaining space is kept for releases, unless our own disk
      * hangs and we need the proof. */

@@ -202,7 +202,7 @@ static void a_try_is_not_refused_for_a_lock_released_before(void)
 
 const struct exhibit museum_work[] = {
     EXHIBIT(a_lone_lock_on_five_nodes_gets_no_echo, ENGINE_ECHOES),
-    EXHIBIT(a_background_release_shares_the_next_entry, NODE_HURRIES_BACKGROUND_RELEASE),
+    EXHIBIT(a_background_release_shares_the_next_entry, NODE_HURRIES_PROMISED_RELEASE),
     EXHIBIT(a_hand_over_takes_one_commit, NODE_WAITER_STARTS_ENTRY),
     EXHIBIT(a_background_release_delays_no_waiter, NODE_PATIENT_DESPITE_WAITER),
     EXHIBIT(a_read_ends_the_wait_of_a_background_release, NODE_PATIENT_DESPITE_READ),
