@@ -81,9 +81,6 @@ void fl_turn_hook_mark(struct fl_loop *loop, struct fl_turn_hook *hook);
 /* Marks a hook that is not marked yet, so that it runs before all others. A hook must not do this
  * for itself, or the others would never run. */
 void fl_turn_hook_mark_first(struct fl_loop *loop, struct fl_turn_hook *hook);
-/* Marks a hook that is not marked yet, so that it runs only when no ordinary hook is left. By then,
- * each connection has written as much of the turn's output as its socket accepts. */
-void fl_turn_hook_mark_last(struct fl_loop *loop, struct fl_turn_hook *hook);
 void fl_turn_hook_clear(struct fl_turn_hook *hook);
 
 /* Costly work that can wait, such as a step of a TLS handshake. Each turn runs a few chores, oldest

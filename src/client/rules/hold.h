@@ -32,7 +32,7 @@ enum fl_hold_event_type {
     FL_HOLD_EV_TICK,
     FL_HOLD_EV_CANCEL, /* carries `error`; allowed only before the effect `answered` */
     FL_HOLD_EV_RELEASE,
-    FL_HOLD_EV_FORGET, /* the application has freed the lock, or released it in the background */
+    FL_HOLD_EV_FORGET, /* the application has freed the lock */
     /* The client is closing, and closes the back ends afterwards. The lock is lost with `cause`, or
      * counts as released if that is 0. */
     FL_HOLD_EV_CLOSE,
@@ -157,9 +157,6 @@ bool fl_hold_queues_once(const struct fl_hold *hold);
 /* Returns the time until which the lock can be trusted, or 0 if it is no longer held. Any thread
  * may call this after the grant. */
 uint64_t fl_hold_trusted_until_ms(const struct fl_hold *hold);
-/* Whether a release can be reported as successful now, without waiting for the servers. Any thread
- * may call this after the grant. */
-bool fl_hold_may_release_in_background(const struct fl_hold *hold, uint64_t now_ms);
 /* Sets `error` to the result of releasing a lock that has already ended, and returns its code. Any
  * thread may call this if the lock is lost. */
 int fl_hold_end_error(const struct fl_hold *hold, struct fl_error_info *error);
