@@ -25,9 +25,6 @@ type Options struct {
 
 	// The bearer token, or the path of a file with it. Default: FENCELOCK_CREDENTIAL, FENCELOCK_CREDENTIAL_FILE.
 	Credential, CredentialFile string
-
-	// The release of a valid strict lock, except a lease, does not wait for the cluster. Close does.
-	BackgroundRelease bool
 }
 
 // Endpoints joins a list for Options.Endpoints. NewClient refuses an empty list: it does not select the default.

@@ -21,7 +21,6 @@ const STALE = -19;
 const OPTIONS = {
   endpoints: check.endpoints, name: text, ttl: milliseconds, lockDelay: check.lockDelay, timeout: milliseconds,
   ca: file, cert: file, key: file, serverName: text, credential: text, credentialFile: file, onState: check.listener,
-  backgroundRelease: flag,
 };
 
 class Client {

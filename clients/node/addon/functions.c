@@ -80,7 +80,6 @@ static napi_value js_new_client(struct call *call)
         .tls = count_option(call, "hasTls") ? &tls : nullptr,
         .credential = text_option(call, "credential"),
         .credential_file = text_option(call, "credentialFile"),
-        .background_release = count_option(call, "backgroundRelease"),
         .dispatch = true,
         .on_state = on_state,
         .ctx = ctx_at(call, 0),

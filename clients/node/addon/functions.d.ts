@@ -13,7 +13,7 @@ export interface RawError {
 }
 export interface ClientSettings {
   name?: string; ttl: number; lockDelay?: number; timeout?: number; credential?: string; credentialFile?: string;
-  hasTls: boolean; ca?: string; cert?: string; key?: string; serverName?: string; backgroundRelease?: boolean;
+  hasTls: boolean; ca?: string; cert?: string; key?: string; serverName?: string;
 }
 
 /** Starts a request, whose answer is the event `done` of the listener. Returns the error if it cannot start. */

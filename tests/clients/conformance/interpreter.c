@@ -153,7 +153,6 @@ static int do_client(struct command *c)
         .ttl_ms = number(c, "ttl"),
         .lock_delay_ms = number(c, "lock_delay"),
         .timeout_ms = number(c, "timeout"),
-        .background_release = number(c, "background_release") != 0,
         .dispatch = true,
         .tls = tls.ca || tls.cert || tls.key || tls.server_name ? &tls : NULL,
         .credential = text(c, "credential"),

@@ -49,22 +49,13 @@ def a_silent_connection_is_kept_until_another_one_answers(s):
 
 
 @scenario
-def a_background_release_waits_for_nothing_and_keeps_its_order(s):
-    proxy, other = s.proxy(), s.client()
-    client = s.client(endpoints=proxy.endpoint, ttl=60 * MINUTE, timeout=30 * MINUTE, background_release=1)
-    first = s.acquire(client).ok()
-    proxy.is_cut = True
-    first("release").ok()
-    s.acquire(other).fails("LockTimeout")
-    second = s.acquire(client)
-    proxy.is_cut = False
-    assert second.token > first.token
-    s.force_release(second.token)
-    second.next("lost")
-    second("release").fails("LockLost")
-    s.acquire(client).ok()("release").ok()
-    client("close").ok()
-    s.acquire(other).ok()
+def a_release_precedes_every_later_acquire(s):
+    clients, tokens = [s.client(), s.client()], []
+    for turn in range(12):  # each client follows itself and the other
+        lock = s.acquire(clients[turn // 2 % 2]).ok()
+        tokens.append(lock.token)
+        lock("release").ok()
+    assert tokens == sorted(set(tokens))
 
 
 @scenario

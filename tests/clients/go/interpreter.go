@@ -89,8 +89,7 @@ func (c *command) newClient() error {
 	client, err := fencelock.NewClient(fencelock.Options{Endpoints: c.text["endpoints"], Name: c.text["name"],
 		TTL: c.time("ttl"), LockDelay: c.time("lock_delay"), Timeout: c.time("timeout"),
 		CA: c.text["ca"], Cert: c.text["cert"], Key: c.text["key"], ServerName: c.text["server_name"],
-		Credential: c.text["credential"], CredentialFile: c.text["credential_file"],
-		BackgroundRelease: c.flag("background_release")})
+		Credential: c.text["credential"], CredentialFile: c.text["credential_file"]})
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import java.util.stream.Stream;
 
 /** Observes the library's callback threads. */
 public class CallbackThreads {
+    private static final int RELEASES = 50;
+
     static LongStream ids() {
         return Thread.getAllStackTraces().keySet().stream().filter(thread -> thread.getName().equals("fencelock-callbacks"))
             .mapToLong(Thread::threadId);
@@ -18,18 +20,22 @@ public class CallbackThreads {
         return Stream.of(stack).anyMatch(frame -> frame.getMethodName().equals("callWith"));
     }
 
-    /** Whether a release on this executor needs a callback. A background release is quick however slow the node is. */
-    public static boolean answerARelease(ClientOptions options, Executor executor) throws Exception {
+    /** Whether each of many releases on this executor needs a callback. An eager call needs one only if the node is slow. */
+    public static boolean answerEachRelease(ClientOptions options, Executor executor) throws Exception {
         var threads = (ThreadMXBean) ManagementFactory.getThreadMXBean();
         List<Long> others = ids().boxed().toList();
-        try (Client client = new Client(options.backgroundRelease())) {
-            Lock lock = client.acquireAsync("observed", Client.FOREVER, new LockOptions()).get();
-            long id = ids().filter(each -> !others.contains(each)).findAny().orElseThrow();
-            while (isInACallback(threads.getThreadInfo(id, Integer.MAX_VALUE).getStackTrace())) // of the grant
-                Thread.sleep(1);
-            long before = threads.getThreadAllocatedBytes(id);
-            CompletableFuture.runAsync(lock::close, executor).get();
-            return threads.getThreadAllocatedBytes(id) > before;
+        try (Client client = new Client(options)) {
+            for (int i = 0; i < RELEASES; i++) {
+                Lock lock = client.acquireAsync("observed", Client.FOREVER, new LockOptions()).get();
+                long id = ids().filter(each -> !others.contains(each)).findAny().orElseThrow();
+                while (isInACallback(threads.getThreadInfo(id, Integer.MAX_VALUE).getStackTrace())) // of the grant
+                    Thread.sleep(1);
+                long before = threads.getThreadAllocatedBytes(id);
+                CompletableFuture.runAsync(lock::close, executor).get();
+                if (threads.getThreadAllocatedBytes(id) == before)
+                    return false;
+            }
+            return true;
         }
     }
 }

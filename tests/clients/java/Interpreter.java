@@ -113,8 +113,6 @@ public class Interpreter extends Thread {
         time("ttl").ifPresent(options::ttl);
         time("lock_delay").ifPresent(options::lockDelay);
         time("timeout").ifPresent(options::timeout);
-        if (flag("background_release"))
-            options.backgroundRelease();
         text("ca").map(Path::of).ifPresent(options::ca);
         text("cert").map(Path::of).ifPresent(options::certificate);
         text("key").map(Path::of).ifPresent(options::key);

@@ -62,7 +62,7 @@ public class VirtualThreads {
             }
             for (var task : tasks)
                 task.get();
-            if (!CallbackThreads.answerARelease(options, Thread::startVirtualThread))
+            if (!CallbackThreads.answerEachRelease(options, Thread::startVirtualThread))
                 throw new AssertionError("a virtual thread makes an eager call, which keeps its carrier for up to 10 ms");
         }
     }

@@ -8,7 +8,7 @@ const { TestNode } = require("fencelock/testing");
 const NUMBERS = [
   "ttl", "lock_delay", "timeout", "wait", "permits", "take", "max_hold", "min_hold", "need", "ago", "max", "for", "lease",
 ];
-const FLAGS = ["shared", "fast", "cancelled", "listen", "newest_only", "background_release"];
+const FLAGS = ["shared", "fast", "cancelled", "listen", "newest_only"];
 const TYPES = {
   AbortError: "Cancelled", FencelockError: "Error", TypeError: "InvalidArgument", RangeError: "InvalidArgument",
 };

@@ -49,7 +49,7 @@ test("every option names a value of the wrong type", async () => {
     "fast signal": (options) => client.names("wrong", options).next(),
     "ago max signal": (options) => client.history("wrong", options),
     "prefix signal": (options) => client.watch("wrong", options),
-    "endpoints name ttl lockDelay timeout ca cert key serverName credential credentialFile onState backgroundRelease":
+    "endpoints name ttl lockDelay timeout ca cert key serverName credential credentialFile onState":
       (options) => new Client({ endpoints: node.endpoints, ...options }),
   };
   for (const [names, call] of Object.entries(calls)) {

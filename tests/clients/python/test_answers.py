@@ -58,17 +58,15 @@ class Answers(Case):
     def test_a_loop_takes_grants_refusals_and_releases_itself(self):
         async def main(client):
             for number in range(20):
-                async with client.lock(f"{self.name}/{id(client)}/{number}", value="mine") as hold:
+                async with client.lock(f"{self.name}/{number}", value="mine") as hold:
                     with self.assertRaises(fencelock.LockTimeout) as refusal:
                         await rival.lock(hold.name).acquire()
                     self.assertEqual(refusal.exception.holder.value, "mine")
 
         rival = self.connect(fencelock.aio.Client)
-        with fencelock.aio.Client(self.node.endpoints, ttl=600, timeout=PATIENCE, background_release=True) as hasty:
-            for client in self.aio, hasty:
-                with at_each_callback(object) as callbacks:
-                    run(main(client))
-                self.assertLess(len(callbacks), 20)  # on a busy machine, a loop can miss some offers
+        with at_each_callback(object) as callbacks:
+            run(main(self.aio))
+        self.assertLess(len(callbacks), 20)  # on a busy machine, a loop can miss some offers
 
     def test_loops_on_several_threads_share_a_client(self):
         async def main():

@@ -25,16 +25,16 @@ class Processes(Case):
                             print(error.holder.token == lock.token)
             """).split(), ["free", "True"] * 2)
 
-    def test_a_background_release_survives_an_immediate_exit_or_freeze(self):
+    def test_a_release_survives_an_immediate_exit_or_freeze(self):
         self.assertEqual(self.output("""
             import asyncio, itertools, fencelock.aio
             os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])  # so that no thread sends the release by chance
             def blocking(stop):
-                with fencelock.Client(ttl=600, timeout=60, background_release=True).lock(name):
+                with fencelock.Client(ttl=600, timeout=60).lock(name):
                     pass
                 stop()
             async def awaiting(stop):
-                async with fencelock.aio.Client(ttl=600, timeout=60, background_release=True).lock(name):
+                async with fencelock.aio.Client(ttl=600, timeout=60).lock(name):
                     pass
                 stop()
             forms = blocking, lambda stop: asyncio.run(awaiting(stop))

@@ -297,8 +297,7 @@ class Values(Case):
         cases += [(acquire, "wait", [-1, math.nan, "soon", 2 ** 32, 10 ** 400]), (acquire, "shared", ["false"]),
                   (acquire, "permits", ["4", 1.5, 0, -1, 2 ** 32 + 1]), (acquire, "on_lost", [1]),
                   (fencelock.Client, "endpoints", [3362, [], [None]]), (fencelock.Client, "ttl", [None, math.inf]),
-                  (acquire, "fast", ["false"]), (acquire, "max_hold", [None, -1]), (acquire, "newest_only", ["false"]),
-                  (fencelock.Client, "background_release", ["false"])]
+                  (acquire, "fast", ["false"]), (acquire, "max_hold", [None, -1]), (acquire, "newest_only", ["false"])]
         for call, field, values in cases:
             for value in values:
                 with self.subTest(call=call, value=value):

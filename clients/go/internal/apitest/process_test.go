@@ -57,11 +57,11 @@ func TestAProcessNeedsNoTemporaryDirectoryAndCanExitWithAnOpenClient(t *testing.
 	}
 }
 
-func TestABackgroundReleaseSurvivesAnImmediateExit(t *testing.T) {
+func TestAReleaseSurvivesAnImmediateExit(t *testing.T) {
 	if os.Getenv("IN_CHILD") != "" {
 		runtime.GOMAXPROCS(1) // so that no other goroutine sends the release by chance
 		client, err := fencelock.NewClient(
-			fencelock.Options{Endpoints: node.Endpoints, TTL: 10 * time.Minute, Timeout: time.Minute, BackgroundRelease: true})
+			fencelock.Options{Endpoints: node.Endpoints, TTL: 10 * time.Minute, Timeout: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}

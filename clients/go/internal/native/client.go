@@ -49,15 +49,14 @@ func New(o backend.Options, onState func(backend.State)) (backend.Client, error)
 	c.life = c.newCall(nil)
 	var info errorInfo
 	C.new_client(m.option(o.Endpoints), C.struct_fl_client_options{
-		name:               m.option(o.Name),
-		ttl_ms:             milliseconds(o.TTL),
-		lock_delay_ms:      milliseconds(o.LockDelay),
-		timeout_ms:         milliseconds(o.Timeout),
-		credential:         m.option(o.Credential),
-		credential_file:    m.option(o.CredentialFile),
-		on_state:           callback(C.fencelockState),
-		ctx:                c.life.key,
-		background_release: C.bool(o.BackgroundRelease),
+		name:            m.option(o.Name),
+		ttl_ms:          milliseconds(o.TTL),
+		lock_delay_ms:   milliseconds(o.LockDelay),
+		timeout_ms:      milliseconds(o.Timeout),
+		credential:      m.option(o.Credential),
+		credential_file: m.option(o.CredentialFile),
+		on_state:        callback(C.fencelockState),
+		ctx:             c.life.key,
 	}, C.struct_fl_client_tls{
 		ca: m.option(o.CA), cert: m.option(o.Cert), key: m.option(o.Key), server_name: m.option(o.ServerName),
 	}, &c.handle, &info)

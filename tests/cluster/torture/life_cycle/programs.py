@@ -127,7 +127,7 @@ class Maker:
     def client(self):
         is_fragile = self.often(.3)
         return {"ttl": SHORT_TTL if is_fragile else LONG, "timeout": SHORT_TIMEOUT if is_fragile else LONG,
-                "background_release": self.often(.25), "on_state": self.extras([]) if self.often(.2) else []}
+                "on_state": self.extras([]) if self.often(.2) else []}
 
     def program(self):
         actors = [self.candidate(name) for name in ELECTIONS[:self.pick(0, 1, 1, 1, 2)]]

@@ -46,8 +46,6 @@ public class Player {
     Player(String endpoints, String prefix, Step given) {
         this.prefix = prefix;
         var options = new ClientOptions().endpoints(endpoints).name(prefix).ttl(given.time("ttl")).timeout(given.time("timeout"));
-        if (given.is("background_release"))
-            options.backgroundRelease();
         if (!given.list("on_state").isEmpty())
             options.onState((state, error) -> listen("on_state", Map.of(), given, () -> {}));
         client = new Client(options);

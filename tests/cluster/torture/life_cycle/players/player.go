@@ -305,13 +305,11 @@ func (p *play) elect(s step) error {
 }
 
 type clientOptions struct {
-	TTL, Timeout      time.Duration
-	BackgroundRelease bool `json:"background_release"`
+	TTL, Timeout time.Duration
 }
 
 func newPlay(prefix string, options *clientOptions) *play {
-	client, err := fencelock.NewClient(fencelock.Options{Endpoints: os.Args[1], Name: prefix, TTL: options.TTL * ms, Timeout: options.Timeout * ms,
-		BackgroundRelease: options.BackgroundRelease})
+	client, err := fencelock.NewClient(fencelock.Options{Endpoints: os.Args[1], Name: prefix, TTL: options.TTL * ms, Timeout: options.Timeout * ms})
 	if err != nil {
 		panic(err)
 	}

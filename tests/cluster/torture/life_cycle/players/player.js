@@ -21,10 +21,10 @@ function ignoreExpected(error) {
 class Play {
   elections = new Map();
 
-  constructor(prefix, { ttl, timeout, background_release: backgroundRelease, on_state: steps }) {
+  constructor(prefix, { ttl, timeout, on_state: steps }) {
     this.prefix = prefix;
     const onState = steps.length > 0 ? this.listener("on_state", "", steps) : undefined;
-    this.client = new Client(process.argv[2], { name: prefix, ttl, timeout, backgroundRelease, onState });
+    this.client = new Client(process.argv[2], { name: prefix, ttl, timeout, onState });
   }
 
   log(edge, key, fields = {}) {

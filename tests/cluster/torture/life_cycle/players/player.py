@@ -97,7 +97,6 @@ class Play:
         self.prefix, self.elections, self.tasks, self.is_aborted = prefix, {}, [], False
         self.client = (fencelock.aio.Client if is_on_loop() else fencelock.Client)(
             sys.argv[2], name=prefix, ttl=options["ttl"] / 1000, timeout=options["timeout"] / 1000,
-            background_release=options["background_release"],
             on_state=self.listener("on_state", "", options["on_state"], True) if options["on_state"] else None)
 
     def log(self, edge, key, **fields):
