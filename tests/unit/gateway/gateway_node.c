@@ -195,6 +195,8 @@ TEST_WITH(a_wait_survives_a_change_of_the_leader, struct service *s)
     assert_false(waits->is_finished);
     solo_set_leader(s->node, fl_loop_now_ms(s->rig.loop), true);
     pump(s);
+    rig_pass(&s->rig, 1000); /* a session without a stream is never heard (N15) */
+    pump(s);
     assert_false(waits->is_finished);
     assert_int_equal(describe(s)->waiter_count, 1); /* once */
     assert_ended(release(s, a, first->token), FL_RPC_OK, "");

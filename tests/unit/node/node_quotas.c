@@ -241,6 +241,8 @@ TEST_WITH(prefix_quotas_survive_a_leader_change, struct rig *rig)
     rig_follow(rig);
     rig_pass(rig, 100);
     rig_lead(rig);
+    rig_hear(rig, 1);
+    rig_hear(rig, 2);
     tag = rig_acquire(rig, 1, 2, "payout/3", 0);
     other = rig_acquire(rig, 1, 3, "pay", 0);
     rig_settle(rig);
