@@ -16,6 +16,11 @@ GO_SESSION = {
         ("ignores_refused_resume", " || s.IsLive() && fault.Has(err, fault.SessionGone)", ""),
         ("no_timer_for_lease_end", "dueIf(!s.isInDoubt, s.leaseEnd)", "clock.Never"),
         ("ignores_loss", "s.lost(s.requests[m.Lost.RequestID], m.Lost)", ""),
+        ("assumes_offer_of_promises", "s.offersPromises = m.PromisesReleases", "s.offersPromises = true"),
+        ("ignores_promise", "s.promised(s.requests[m.Promised.RequestID])", ""),
+        ("promise_ends_silence", "m.Released != nil || m.Error", "m.Released != nil || m.Promised != nil || m.Error"),
+        ("heartbeat_overtakes_promise", "s.sendUnsentIf(s.isPromised)", ""),
+        ("stays_without_leader", 'm.Error.Reason == "NO_LEADER" && !s.isCloseSent', "false"),
     ],
     "internal/session/request.go": [
         ("holder_outlasts_lease", "if r.is(held) || r.is(releasing) &&", "if r.is(releasing) &&"),
@@ -25,6 +30,12 @@ GO_SESSION = {
         ("keeps_unlisted_lock", "s.lose(r, r.lossIfUnlisted(), nil)", ""),
         ("releases_locks_of_others", "id > s.firstID && id <= s.lastID", "true"),
         ("grant_without_token_counts", "wire.Token(answer.Token, answer.FastToken) == 0", "false"),
+        ("fast_release_accepts_promise", "s.offersPromises && r.Grant.Token != 0", "s.offersPromises"),
+        ("withdrawal_accepts_promise", "!r.needsWithdrawal && r.GiveUp == 0", "r.GiveUp == 0"),
+        ("give_up_accepts_promise", " && r.GiveUp == 0", ""),
+        ("promise_ends_release", "r.Owner = nobody{}", "r.Owner = nobody{}\ns.finish(r, nil)"),
+        ("answers_again_after_promise", "r.Owner = nobody{}", ""),
+        ("acquire_overtakes_promise", "r.HasOvertaken = s.hasOvertaken(r, err)", ""),
     ],
 }
 

@@ -1,4 +1,5 @@
 """The runner's side of the line protocol in README.md."""
+import contextlib
 import itertools
 import queue
 import subprocess
@@ -51,6 +52,12 @@ class Command:
         if self.result is None:
             self.result = self.next("answer")
         return self.result
+
+    def is_answered_within(self, seconds):
+        with contextlib.suppress(queue.Empty):
+            if self.result is None:
+                self.result = self.queue("answer").get(timeout=seconds)
+        return self.result is not None
 
     def ok(self, **fields):
         assert "type" not in self.answer(), f"{self.text}: {self.result}"

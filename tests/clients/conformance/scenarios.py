@@ -15,7 +15,7 @@ import leaders
 import routine
 import stalls
 from clients.conformance.runner import MINUTE, main
-from rig import Daemon, Redis, free_port
+from rig import MEMORY, Bed, Daemon, Redis, free_port
 from rig.access import OPEN, apply_access
 
 SCENARIOS = []
@@ -46,6 +46,34 @@ def a_silent_connection_is_kept_until_another_one_answers(s):
     proxy.is_cut = False
     s.wait_for(lambda: lock("check", need=0).ok().result.number("remaining") > 1.5 * SHORT_TTL, "a renewed lease")
     lock("release").ok()
+
+
+@scenario
+def a_release_returns_before_its_commit(s):
+    """Nothing commits while both followers are stopped. A leader promises only for 100 ms after its last commit, so a
+    busy machine may need several turns."""
+    bed = s.enter_context(Bed(nodes=3, directory=MEMORY))
+
+    def returns_without_followers():
+        leader = bed.leader()
+        followers = [node.process for i, node in bed.nodes.items() if i != leader]
+        client = s.client(endpoints=bed.endpoints([leader]), ca=None, server_name=None, credential=None)
+        lock = s.acquire(client).ok()
+        for follower in followers:
+            follower.send_signal(signal.SIGSTOP)
+        try:
+            for follower in followers:
+                os.waitid(os.P_PID, follower.pid, os.WSTOPPED)
+            release = lock("release")
+            has_returned = release.is_answered_within(seconds=1)
+        finally:
+            for follower in followers:
+                follower.send_signal(signal.SIGCONT)
+        release.ok()
+        s.acquire(client).ok()("release").ok()
+        return has_returned
+
+    s.wait_for(returns_without_followers, "a release that returns without its commit")
 
 
 @scenario

@@ -102,7 +102,6 @@ func (k *cluster) runStream(s *stream) {
 		}
 	})
 	if err = rpc.Stream(ctx, link, "OpenSession", s.outbox, func(message *wire.SessionResponse) error {
-		s.outbox.NoteAnswer()
 		if refusesCredential(message) {
 			go k.tryCredential(s, credential, message)
 		} else {

@@ -110,7 +110,6 @@ func (l *Link) exchange(ctx context.Context, method string, request any, receive
 	var body io.Reader
 	if outbox, isStream := request.(*Outbox); isStream {
 		body = outbox
-		l.outbox.Store(outbox)
 	} else {
 		body = bytes.NewReader(frame(nil, request))
 	}

@@ -268,24 +268,6 @@ func TestAGatewayThatAnswersAfterAllGetsAnotherHeartbeat(t *testing.T) {
 	s.at(1700, ack(2), "")
 }
 
-func TestOnlyAnAcquireAfterABackgroundReleaseCanOvertakeIt(t *testing.T) {
-	s, r := newWaiter(t)
-	earlier, later, last := &Request{Owner: s}, &Request{Owner: s}, &Request{Owner: s}
-	s.at(600, grant(r), "granted")
-	s.at(600, func() { s.Acquire(earlier); s.ReleaseInBackground(r); s.Acquire(later); s.Acquire(last) },
-		"Acquire Release Acquire Acquire")
-	refuse := func(r *Request) {
-		s.Step(s.now, func() { s.Receive(&response{Acquired: &wire.Acquired{RequestID: r.Wanted.RequestID}}) })
-	}
-	refuse(earlier)
-	refuse(later)
-	s.at(600, response{Released: &wire.ReleaseAnswer{RequestID: r.Wanted.RequestID}}, "ended:")
-	refuse(last)
-	if earlier.HasOvertaken || !later.HasOvertaken || last.HasOvertaken {
-		t.Fatal(earlier.HasOvertaken, later.HasOvertaken, last.HasOvertaken)
-	}
-}
-
 func TestASetThatWasGrantedAndLostANameUnheardIsReleased(t *testing.T) {
 	s, r := newWaiter(t)
 	r.Wanted.Locks = make([]wire.Part, 2)

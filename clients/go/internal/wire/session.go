@@ -120,11 +120,12 @@ type Heartbeat struct {
 
 // ReleaseRequest releases a lock of the session. Either Token or FastToken is set.
 type ReleaseRequest struct {
-	Name       string `pb:"2"`
-	Token      uint64 `pb:"3"`
-	RequestID  uint64 `pb:"4"`
-	FastToken  uint64 `pb:"5"`
-	Background bool   `pb:"20"`
+	Name      string `pb:"2"`
+	Token     uint64 `pb:"3"`
+	RequestID uint64 `pb:"4"`
+	FastToken uint64 `pb:"5"`
+	// AcceptsPromise lets the leader answer before the commit. Set it only if the stream has PromisesReleases.
+	AcceptsPromise bool `pb:"6"`
 }
 
 // Cancel cancels a waiting acquire. With Withdraw, it also takes back a grant that the application has not used.
@@ -150,6 +151,8 @@ type SessionResponse struct {
 	Error     *Status        `pb:"7"`
 
 	FastHoldsWanted *Empty `pb:"8"`
+	// Promised says that the leader has put a release in order. Released follows after the commit.
+	Promised *ReleaseAnswer `pb:"9"`
 }
 
 // Opened confirms that the session is open, and lists one page of its locks and waits.
@@ -160,6 +163,8 @@ type Opened struct {
 	Waits     []KnownWait   `pb:"4"`
 	Page      string        `pb:"5"`
 	NextPage  string        `pb:"6"`
+
+	PromisesReleases bool `pb:"7"` // whether a release on this stream may set AcceptsPromise
 }
 
 // KnownHold identifies a held lock in the lists that are exchanged when a session is resumed.
