@@ -37,9 +37,8 @@
 #define TIMEOUT_MS 60000u
 
 static const struct recipe *const recipes[] = {
-    &redis_recipe,  &redlock_recipe,     &advisory_recipe,  &row_recipe,
-    &etcd_recipe,   &etcd_fenced_recipe, &zookeeper_recipe, &fast_recipe,
-    &strict_recipe, &background_recipe,  &fenced_recipe};
+    &redis_recipe,       &redlock_recipe,   &advisory_recipe, &row_recipe,    &etcd_recipe,
+    &etcd_fenced_recipe, &zookeeper_recipe, &fast_recipe,     &strict_recipe, &fenced_recipe};
 
 static const struct recipe *recipe;
 
@@ -183,8 +182,6 @@ int main(int argc, char **argv)
         load.n_threads = (unsigned)atoi(argv[4]);
         load.rate = (unsigned)atoi(argv[5]);
         status = measure((uint64_t)atoi(argv[6]));
-        if (recipe->finish != NULL)
-            recipe->finish();
     } else {
         status = obey_commands();
     }

@@ -29,11 +29,9 @@ WAYS = {
     "zookeeper": ("ZooKeeper", servers.ZooKeeper),
     "fast": ("Fencelock, fast", servers.Redis),
     "strict": ("Fencelock, strict", servers.Fencelock),
-    "background": ("Fencelock, background release", servers.Fencelock),
     "fenced": ("Fencelock, strict and fenced", servers.Fencelock),
 }
 UNFENCED = [recipe for recipe in WAYS if "fenced" not in recipe]  # a fence changes nothing for the lock
-IN_FAULTS = [recipe for recipe in WAYS if recipe != "background"]  # no lock is released there
 
 
 def save(name, content):
@@ -59,9 +57,8 @@ def remarks(contenders):
     """Below the table of speed."""
     most = {contender.recipe: contender.most()[0] for contender in contenders}
     yield from speed.doubts(contenders)
-    for recipe in "strict", "background":
-        if recipe in most and most.get("redis"):
-            yield f"{WAYS[recipe][0]}: {most[recipe] / most['redis']:.2f} times the most locks/s of one Redis key."
+    if "strict" in most and most.get("redis"):
+        yield f"{WAYS['strict'][0]}: {most['strict'] / most['redis']:.2f} times the most locks/s of one Redis key."
 
 
 def test_speed(options):
@@ -132,7 +129,7 @@ def test_faults(options):
     """Tables of safety and of the times after crashes, and the cost of a fence."""
     with servers.Postgres() as store:
         os.environ["PAYMENTS"] = store.address
-        safety = {recipe: test_safety(recipe, store) for recipe in options.faults or IN_FAULTS}
+        safety = {recipe: test_safety(recipe, store) for recipe in options.faults or WAYS}
         plain_ms, fenced_ms = time_writes()
     return [table(["", "the holder pauses", "servers crash", "clocks jump"],
                   [[WAYS[recipe][0], *outcomes] for recipe, (outcomes, _) in safety.items()]),
@@ -175,7 +172,7 @@ def paragraphs(parts):
 
 
 def main():
-    parts = read_options(__doc__, {"faults": IN_FAULTS, "speed": UNFENCED, "zones": zones.RECIPES, "main_job": list(LANGUAGES),
+    parts = read_options(__doc__, {"faults": list(WAYS), "speed": UNFENCED, "zones": zones.RECIPES, "main_job": list(LANGUAGES),
                                    "lost_zone": list(lost_zone.SERVICES), "packages": list(LANGUAGES), "jobs": jobs.LOCKS})
     prepare_process()
     written = []

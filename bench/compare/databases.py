@@ -13,11 +13,11 @@ from rig.proxy import Proxy
 from scenarios.package_load import process_cpu_seconds
 
 from . import servers, versions
-from .main_job_tables import CALLERS, SET_SIZES
+from .main_job_tables import PREVIOUS_CALLER, SET_SIZES
 
 TABLES = ("CREATE TABLE account (name varchar(64) PRIMARY KEY, balance integer NOT NULL DEFAULT 0);"
           "CREATE TABLE etcd_fence (name varchar(64) PRIMARY KEY, token bigint NOT NULL);"
-          "INSERT INTO account (name) VALUES " + ", ".join(f"('{caller}/0')" for caller in range(max(CALLERS))))
+          "INSERT INTO account (name) VALUES " + ", ".join(f"('{caller}/0')" for caller in range(PREVIOUS_CALLER + 1)))
 
 
 class RoundTripCounter(Proxy):  # type: ignore[misc]

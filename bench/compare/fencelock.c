@@ -19,19 +19,6 @@ static void setup(const char *servers, uint32_t ttl_ms)
     FL_REQUIRE(fl_client_new(servers, &options, &client, NULL) == 0);
 }
 
-static void setup_background(const char *servers, uint32_t ttl_ms)
-{
-    const struct fl_client_options options = {.ttl_ms = ttl_ms, .background_release = true};
-
-    FL_REQUIRE(fl_client_new(servers, &options, &client, NULL) == 0);
-}
-
-/* Or the next load would wait for the TTL of the last locks. */
-static void close_client(void)
-{
-    fl_client_close(client);
-}
-
 static void setup_fast(const char *servers, uint32_t ttl_ms)
 {
     const struct fl_redis_options redis = {.servers = servers};
@@ -95,6 +82,4 @@ static bool pay_fenced(void *handle, const char *name, const char *payer)
 
 const struct recipe fast_recipe = {"fast", setup_fast, open_fast, acquire, release, store_pay};
 const struct recipe strict_recipe = {"strict", setup, open_strict, acquire, release, store_pay};
-const struct recipe background_recipe = {"background", setup_background, open_strict, acquire,
-                                         release,      store_pay,        close_client};
 const struct recipe fenced_recipe = {"fenced", setup, open_strict, acquire, release, pay_fenced};

@@ -1,9 +1,10 @@
 """The main job: a lock, a fenced transaction and the release, in three zones. bench/README.md has the method.
 
 One program for each language plays all ways, by the protocol of bench/scenarios/package_load.py. Its arguments are the
-addresses of Fencelock and etcd. A worker's name is `DATABASE:PORT:WAY:NAME,NAME...:TURN`. The worker locks all these
-names, and raises the balance of the first. It keeps one connection for each port and first name. Unless TURN is empty,
-the worker's Nth job locks new names instead, of the form `NAME/TURN/N`."""
+addresses of Fencelock, of etcd, and of Fencelock's last release. A worker's name is
+`DATABASE:PORT:WAY:NAME,NAME...:TURN`. The worker locks all these names, and raises the balance of the first. It keeps
+one connection for each port and first name. Unless TURN is empty, the worker's Nth job locks new names instead, of the
+form `NAME/TURN/N`."""
 # mypy: allow-untyped-calls
 import tempfile
 import time
@@ -16,13 +17,13 @@ from pathlib import Path
 
 import rig
 from rig.conditions import ZONES
-from scenarios.library import medians
+from scenarios.library import DAEMON, NO_RELEASE, medians, release_build
 from scenarios.package_load import Client, spawned
 
-from . import servers, zones
+from . import servers, versions, zones
 from .databases import DATABASES, Database, statements
 from .languages import LANGUAGES, Language
-from .main_job_tables import CALLERS, NAMES, WAYS, Case, Figures, Results, tables
+from .main_job_tables import CALLERS, NAMES, PREVIOUS, PREVIOUS_CALLER, WAYS, Case, Figures, Results, summary, tables
 from .report import progress
 
 WARM_UP_TURN_S = 0.1
@@ -34,8 +35,9 @@ turns = count(1)
 def play(client: Client, database: Database, port: int, case: Case, seconds: float) -> tuple[float, float, float]:
     """Jobs per second, the median time of a job, and the database's CPU time for each job."""
     turn = next(turns) if case.has_new_names else ""
+    callers = [PREVIOUS_CALLER] if case.way == PREVIOUS else range(case.callers)
     workers = [f"{case.database}:{port}:{case.way}:{','.join(f'{caller}/{i}' for i in range(case.set_size))}:{turn}"
-               for caller in range(case.callers)]
+               for caller in callers]
     cpu_before = database.cpu_seconds_by_process()
     jobs, _, elapsed, median, _ = client.figures(seconds, workers)
     cpu_s = sum(used - cpu_before.get(pid, 0) for pid, used in database.cpu_seconds_by_process().items())
@@ -54,11 +56,11 @@ def round_trips(client: Client, database: Database, case: Case) -> int:
     return min(counts)
 
 
-def measure_client(client: Client, databases: Mapping[str, Database], warm_up_s: float, options: Namespace) -> Results:
+def measure_client(client: Client, databases: Mapping[str, Database], cases: list[Case], warm_up_s: float,
+                   options: Namespace) -> Results:
     def turn(case: Case, seconds: float) -> tuple[float, float, float]:
         return play(client, databases[case.database], databases[case.database].distant_port, case, seconds)
 
-    cases = [Case(*each) for each in product(databases, options.names or NAMES, options.callers or CALLERS, WAYS)]
     for case in cases:  # connects, and creates the fence's rows
         turn(case, 0)
     end, warm_ups = time.monotonic() + warm_up_s, cycle(cases)
@@ -83,19 +85,31 @@ def prepare(name: str, scratch: str) -> tuple[Language, list[str | Path]]:
 def measure(options: Namespace) -> Iterator[str]:
     """The tables, and the sentences below them."""
     results: dict[str, Results] = {}
+    chosen_databases = dict.fromkeys(options.databases or DATABASES)
+    cases = [Case(*each)
+             for each in product(chosen_databases, options.names or NAMES, options.callers or CALLERS, WAYS)]
+    summarized = next((case for case in cases if case.callers == 1), None)
+    daemons, previous_version = [rig.DAEMON], None
+    if summarized and options.against != NO_RELEASE:
+        daemons.append(f"{release_build(options, DAEMON)}/{DAEMON}")
+        previous_version = versions.printed_by(daemons[-1], "--version")
+        cases.insert(cases.index(summarized) + 1, summarized._replace(way=PREVIOUS))
     with ExitStack() as stack:
         scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="fl-compare-"))
         programs = dict(prepare(name, scratch) for name in options.main_job or LANGUAGES)
-        databases = {name: DATABASES[name](stack) for name in dict.fromkeys(options.databases or DATABASES)}
-        services = [stack.enter_context(kind(zones.SERVERS, ZONES)) for kind in (servers.Fencelock, servers.Etcd)]
+        databases = {name: DATABASES[name](stack) for name in chosen_databases}
+        clusters = [stack.enter_context(servers.Fencelock(zones.SERVERS, ZONES, program=daemon)) for daemon in daemons]
+        services = clusters[0], stack.enter_context(servers.Etcd(zones.SERVERS, ZONES)), clusters[-1]
         for language, command in programs.items():
             progress(f"the main job in {language.title}")
             with spawned(language.title, [*command, *(service.follower() for service in services)]) as client:
                 warm_up_s = 0 if options.brief else 2 * language.warm_up_s  # it has several libraries to warm up
-                results[language.title] = measure_client(client, databases, warm_up_s, options)
+                results[language.title] = measure_client(client, databases, cases, warm_up_s, options)
             for database in databases.values():
                 database.check_commits(language.title)
                 database.check_new_names(language.title)
+    if summarized:
+        yield from summary(results, summarized, previous_version)
     yield from tables(results)
     yield (f"Medians of {options.rounds} x {options.seconds:g} s, in alternating turns. Five servers each; {ZONES}. "
            f"The database is {ZONES.round_trip_us / 1000:g} ms away, and does not sync its commits.")

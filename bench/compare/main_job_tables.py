@@ -1,4 +1,4 @@
-"""The cases of the main job, and their tables as docs/reference/comparison.md has them."""
+"""The cases of the main job, and their tables. docs/reference/comparison.md has the summary."""
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
@@ -7,9 +7,11 @@ from .report import table
 CALLERS = SET_SIZES = 1, 64
 NAMES = "1", "1-new", "64", "64-new"  # A new name has never been locked or claimed before, like the name of an invoice.
 # In the order of their turns. Work that etcd defers then falls on a way that is not compared with etcd.
-WAYS = {"fenced": "`fenced`", "claim": "`claim`", "background": "`fenced`, background release",
-        "etcd": "etcd, fenced", "bare": "no lock", "advisory": "advisory lock"}
-OTHERS, OURS = ("bare", "advisory", "etcd"), ("fenced", "claim", "background")
+WAYS = {"fenced": "`fenced`", "claim": "`claim`", "etcd": "etcd, fenced", "bare": "no lock",
+        "advisory": "advisory lock"}
+OTHERS, OURS = ("bare", "advisory", "etcd"), ("fenced", "claim")
+PREVIOUS = "previous"  # the way `fenced` on the servers of the last release, which only the summary has
+PREVIOUS_CALLER = max(CALLERS)  # It needs its own names, because a fence must get all its tokens from one cluster.
 BASELINE = "etcd"  # the way by which ours are divided
 DATABASE_TITLES = {"postgresql": "PostgreSQL", "mariadb": "MariaDB"}
 
@@ -61,6 +63,25 @@ MEASURES = [
             "show the ratio to the CPU time with etcd, whose fence is one upsert:", 1,
             lambda of: of.cpu_s, lambda of: f"{of.round_trips} / {of.cpu_s * 1e6:,.0f} µs"),
 ]
+
+
+def summary(by_language: dict[str, Results], case: Case, previous_version: str | None) -> Iterator[str]:
+    """One row for each language, with the times of this case, which has one caller."""
+    head = ["language", "transaction alone", "with etcd", "with Fencelock", "added time, ratio to etcd's"]
+    if previous_version:
+        head += [f"with servers of {previous_version}", "speed-up"]
+    rows = []
+    for language, results in by_language.items():
+        ms = {each.way: figures.median_s * 1000 for each, figures in results.items()
+              if each._replace(way=case.way) == case}
+        added = (ms["fenced"] - ms["bare"]) / (ms[BASELINE] - ms["bare"])
+        row = [language, *(f"{ms[way]:.1f} ms" for way in ("bare", BASELINE, "fenced")), f"{added:.2f}"]
+        if previous_version:
+            row += [f"{ms[PREVIOUS]:.1f} ms", f"{ms[PREVIOUS] / ms['fenced']:.2f}"]
+        rows.append(row)
+    names = f"{case.set_size} {'new ' * case.has_new_names}name{'s' * (case.set_size > 1)}"
+    yield f"The median time of a job on {DATABASE_TITLES[case.database]}, with one caller and {names}:"
+    yield table(head, rows)
 
 
 def tables(by_language: dict[str, Results]) -> Iterator[str]:

@@ -51,8 +51,9 @@ def read_options(description: str, choices: dict[str, list[str]]) -> dict[str, a
     parser.add_argument("--callers", nargs="+", type=int, choices=CALLERS, help="the main job only with these")
     parser.add_argument("--names", nargs="+", choices=NAMES, help="the main job only with these names")
     parser.add_argument("--tier", choices=TIERS, help="only these locks of the packages")
-    parser.add_argument("--against", nargs="?", type=release, const=AGAINST, default=NO_RELEASE,
-                        help="also the packages of the last release, or of this commit, built tree or build directory")
+    parser.add_argument("--against", nargs="?", type=release, const=AGAINST,
+                        help="also the last release, or this commit, built tree or build directory; the main job "
+                             f"includes the last release unless you give {NO_RELEASE}")
     parser.add_argument("--seconds", type=within(float, BRIEF_S, 30),  # nothing renews the leases of etcd.c
                         help=f"of each run ({SECONDS['speed']}; for packages {SECONDS['packages']}; "
                              f"for the main job {SECONDS['main_job']}; for a lost zone {SECONDS['lost_zone']})")
@@ -64,8 +65,8 @@ def read_options(description: str, choices: dict[str, list[str]]) -> dict[str, a
         parser.error("--tier applies only to --packages")
     if "main_job" not in chosen and (options.databases or options.callers or options.names):
         parser.error("--databases, --callers and --names apply only to --main-job")
-    if {"lost_zone", "packages"}.isdisjoint(chosen) and options.against != NO_RELEASE:
-        parser.error("--against applies only to --packages and --lost-zone")
+    if {"lost_zone", "main_job", "packages"}.isdisjoint(chosen) and options.against not in (None, NO_RELEASE):
+        parser.error("--against applies only to --packages, --lost-zone and --main-job")
     for part in sorted(WITH_PACKAGES):
         if getattr(options, part) is not None and not shutil.which("micromamba"):
             parser.error(f"{flag(part)}: {NO_MICROMAMBA}")
@@ -76,5 +77,6 @@ def read_options(description: str, choices: dict[str, list[str]]) -> dict[str, a
 
 def with_defaults(options: argparse.Namespace, part: str) -> argparse.Namespace:
     seconds, rounds = (BRIEF_S, 1) if options.brief else (SECONDS[part], 3)
-    given = {"seconds": options.seconds or seconds, "rounds": options.rounds or rounds}
+    given = {"seconds": options.seconds or seconds, "rounds": options.rounds or rounds,
+             "against": options.against or (AGAINST if part == "main_job" else NO_RELEASE)}
     return argparse.Namespace(**vars(options) | given)

@@ -54,8 +54,6 @@ static void run_client(const struct recipe *recipe, struct queue *queue, uint64_
                                    fl_monotonic_us() + duration_ms * 1000);
     while (fl_monotonic_us() < queue->stop_us)
         take_turn(recipe, handle, queue);
-    if (recipe->finish != NULL)
-        recipe->finish();
 }
 
 int measure_queue(const struct recipe *recipe, const char *servers, uint32_t ttl_ms,

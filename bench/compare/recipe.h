@@ -21,15 +21,13 @@ struct recipe {
     void (*release)(void *handle, const char *name);
     /* A write that the lock protects: `payer` pays the invoice `name`. False: refused. */
     bool (*pay)(void *handle, const char *name, const char *payer);
-    /* Before the process of a load ends: completes releases that are under way. May be NULL. */
-    void (*finish)(void);
 };
 
 extern const struct recipe redis_recipe, redlock_recipe;
 extern const struct recipe advisory_recipe, row_recipe; /* PostgreSQL */
 extern const struct recipe etcd_recipe, etcd_fenced_recipe, zookeeper_recipe;
 /* Fencelock */
-extern const struct recipe fast_recipe, strict_recipe, background_recipe, fenced_recipe;
+extern const struct recipe fast_recipe, strict_recipe, fenced_recipe;
 
 /* With the recipe of the command line: waits in its queue, or tries again and again. */
 void acquire_or_exit(void *handle, const char *name);

@@ -9,7 +9,7 @@ from rig.conditions import ZONES
 from . import speed
 from .report import milliseconds
 
-RECIPES = ("etcd", "zookeeper", "strict", "background")
+RECIPES = ("etcd", "zookeeper", "strict")
 SERVERS = 5
 ALONE, CLOSED_LOOP = (1, 0), (64, 0)  # threads, and no rate
 # From a follower to the leader and back, and from there to a majority's disks and back.

@@ -1,5 +1,4 @@
 import dev.fencelock.Client;
-import dev.fencelock.ClientOptions;
 import dev.fencelock.Fence;
 import dev.fencelock.Lock;
 import io.etcd.jetcd.ByteSequence;
@@ -22,7 +21,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 
-/** MainJob FENCELOCK ETCD. bench/compare/main_job.py describes it. An instance is one worker. */
+/** MainJob FENCELOCK ETCD PREVIOUS. bench/compare/main_job.py describes it. An instance is one worker. */
 final class MainJob {
     private static final Duration WAIT = Duration.ofMinutes(1);
     private static final long LEASE_S = 3600;
@@ -38,7 +37,7 @@ final class MainJob {
 
     public static void main(String[] args) throws Exception {
         Client client = new Client(args[0]);
-        Client backgroundClient = new Client(new ClientOptions().endpoints(args[0]).backgroundRelease());
+        Client previousClient = new Client(args[2]);
         var etcd = io.etcd.jetcd.Client.builder().endpoints("http://" + args[1]).build();
         PutOption leased = PutOption.builder().withLeaseId(etcd.getLeaseClient().grant(LEASE_S).get().getID()).build();
         Load.serve(word -> {
@@ -49,7 +48,7 @@ final class MainJob {
                 case "advisory" -> section -> worker.advisory();
                 case "etcd" -> section -> worker.etcd(etcd.getKVClient(), leased);
                 case "fenced" -> section -> worker.fenced(client);
-                case "background" -> section -> worker.fenced(backgroundClient);
+                case "previous" -> section -> worker.fenced(previousClient);
                 case "claim" -> section -> worker.claim(client);
                 default -> throw new IllegalArgumentException("unknown way: " + parts[2]);
             };

@@ -1,17 +1,17 @@
 "use strict";
-// main-job.js OURS OTHERS FENCELOCK ETCD. Our package is installed in the directory OURS, and the other libraries in
-// OTHERS. bench/compare/main_job.py describes the rest.
+// main-job.js OURS OTHERS FENCELOCK ETCD PREVIOUS. Our package is installed in the directory OURS, and the other
+// libraries in OTHERS. bench/compare/main_job.py describes the rest.
 const { createRequire } = require("node:module");
 const { serve } = require("./load.js");
 
 const LEASE_S = 3600;
 const WAIT_MS = 60_000;
-const [ours, others, fencelockAddress, etcdAddress] = process.argv.slice(2);
+const [ours, others, fencelockAddress, etcdAddress, previousAddress] = process.argv.slice(2);
 const { Client, claim, fenced } = createRequire(`${ours}/`)("fencelock");
 const [pg, mysql, { Etcd3 }] = ["pg", "mysql2/promise", "etcd3"].map((name) => createRequire(`${others}/`)(name));
 
 const client = new Client(fencelockAddress);
-const backgroundClient = new Client(fencelockAddress, { backgroundRelease: true });
+const previousClient = new Client(previousAddress);
 const etcd = new Etcd3({ hosts: etcdAddress });
 const lease = etcd.leaseClient.leaseGrant({ TTL: LEASE_S });
 const connections = new Map();
@@ -97,8 +97,8 @@ class Worker {
     return this.withLock(holder, (lock) => fenced(this.connection, lock, (/** @type {any} */ tx) => this.work(tx)));
   }
 
-  background() {
-    return this.fenced(backgroundClient);
+  previous() {
+    return this.fenced(previousClient);
   }
 
   claim() {

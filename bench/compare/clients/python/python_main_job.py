@@ -1,4 +1,4 @@
-"""python_main_job.py FENCELOCK ETCD. bench/compare/main_job.py describes it."""
+"""python_main_job.py FENCELOCK ETCD PREVIOUS. bench/compare/main_job.py describes it."""
 import os
 import sys
 from collections.abc import Iterator
@@ -13,11 +13,11 @@ import pymysql
 from aetcd import rpc  # only its gRPC stubs, which also work with threads
 from python_load import Guard, serve_threads
 
-FENCELOCK, ETCD = sys.argv[1:]
+FENCELOCK, ETCD, PREVIOUS = sys.argv[1:]
 LEASE_S, WAIT_S = 3600, 60
 
 fencelock = import_module("fencelock")
-CLIENT, BACKGROUND_CLIENT = fencelock.Client(FENCELOCK), fencelock.Client(FENCELOCK, background_release=True)
+CLIENT, PREVIOUS_CLIENT = fencelock.Client(FENCELOCK), fencelock.Client(PREVIOUS)
 CHANNEL = grpc.insecure_channel(ETCD)
 KV, LEASE = rpc.KVStub(CHANNEL), rpc.LeaseStub(CHANNEL).LeaseGrant(rpc.LeaseGrantRequest(TTL=LEASE_S)).ID
 
@@ -96,8 +96,8 @@ class Worker:
         with self.lock(client) as lock, fencelock.fenced(self.connection, lock):
             self.work()
 
-    def background(self) -> None:
-        self.fenced(BACKGROUND_CLIENT)
+    def previous(self) -> None:
+        self.fenced(PREVIOUS_CLIENT)
 
     def claim(self) -> None:
         with self.lock(CLIENT) as lock, self.transaction():

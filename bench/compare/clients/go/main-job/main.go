@@ -90,10 +90,8 @@ func must[T any](result T, err error) T {
 }
 
 func main() {
-	options := fencelock.Options{Endpoints: os.Args[1]}
-	client := must(fencelock.NewClient(options))
-	options.BackgroundRelease = true
-	backgroundClient := must(fencelock.NewClient(options))
+	client := must(fencelock.NewClient(fencelock.Options{Endpoints: os.Args[1]}))
+	previousClient := must(fencelock.NewClient(fencelock.Options{Endpoints: os.Args[3]}))
 	etcdClient := must(etcd.NewFromURL(os.Args[2]))
 	lease := must(etcdClient.Grant(ctx, leaseSeconds)).ID
 	connections := map[string]connection{}
@@ -107,12 +105,12 @@ func main() {
 		sql := func(purpose string) string { return os.Getenv(fmt.Sprint(database, "_", purpose, "_", len(names))) }
 		w := &worker{connections[key], names[0], slices.Clone(names), sql("read"), sql("write"), sql("advisory"), sql("fence")}
 		job := map[string]func(){
-			"bare":       func() { w.run(w.work) },
-			"advisory":   w.advisory,
-			"etcd":       func() { w.etcd(etcdClient, lease) },
-			"fenced":     func() { w.withLock(client, w.fenced) },
-			"background": func() { w.withLock(backgroundClient, w.fenced) },
-			"claim":      func() { w.withLock(client, w.claim) },
+			"bare":     func() { w.run(w.work) },
+			"advisory": w.advisory,
+			"etcd":     func() { w.etcd(etcdClient, lease) },
+			"fenced":   func() { w.withLock(client, w.fenced) },
+			"previous": func() { w.withLock(previousClient, w.fenced) },
+			"claim":    func() { w.withLock(client, w.claim) },
 		}[way]
 		turn, jobs := parts[4], 0
 		return func(func()) error {
