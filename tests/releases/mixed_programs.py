@@ -42,10 +42,18 @@ CHANGED = {
     "aNestedRetryGetsNoNewTokenHoweverOftenItAsks", "askingWhetherALostLockIsHeldThrowsAndSoDoesTheUnlockThatFollows",
     "callersThatAskBeforeTheyUnlockUnwindAndTheThreadCanLockAgain", "aThreadReentersThroughAnyObjectAndKeepsItsToken",
 }
+# The same for Python, but only on today's libraries. The released package still runs these cases, which shows that
+# today's nodes accept its field `background`.
+CHANGED_IN_LIBRARIES = {
+    # background_release is gone: the upgrade step is to remove it
+    "test_a_background_release_survives_an_immediate_exit_or_freeze", "test_wrong_arguments_are_named",
+    "test_a_loop_takes_grants_refusals_and_releases_itself",
+}
 # The same for Node.js, as parts of the names.
 NODE_CHANGED = [
     "a thread that has ended", "a watch pauses and resumes",  # call koffi or private functions
     "a released lock has no token",  # the token stays readable
+    "every option names a value of the wrong type",  # backgroundRelease is gone: the upgrade step is to remove it
     "first used after the loss",  # the error of a plain release is not the signal's reason
     "only errors that another attempt", "loop reports that it has stopped early",  # LostAfterCommit is gone
     # isValid() takes no time
@@ -62,8 +70,7 @@ GO_STEPS = [
     (r"lost\.WithLoss\(lost\.Loss\(\)\), ", ""),
     (r"new\(fencelock\.LockLost\)\.WithLoss\((.*)\),", r"&fencelock.LockLost{Loss: \1},"),
     (r"\.Loss\(\)", ".Loss"),
-    (r"NewClientWithBackgroundRelease\(\s*fencelock\.Options\{",
-     "NewClient(fencelock.Options{BackgroundRelease: true, "),
+    ("NewClientWithBackgroundRelease", "NewClient"),
 ]
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]
@@ -98,7 +105,7 @@ class Mixed(unittest.TestCase):
     def scratch(self):
         return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
-    def run_users(self, build, environment, replaced=()):
+    def run_users(self, build, environment, replaced=(), skipped=frozenset()):
         """Runs tests of that build. `replaced`: pairs of a path in their commands, and the path to use instead."""
         listed = subprocess.check_output(["meson", "introspect", "--tests", build], text=True)
         for old, new in replaced:
@@ -111,7 +118,7 @@ class Mixed(unittest.TestCase):
         self.assertTrue(go_cases)
         go.append(f"-test.run=^({'|'.join(go_cases)})$")  # Go 1.19 has no -test.skip
         sources = "".join(path.read_text() for path in build.parent.glob("tests/clients/**/*.py"))
-        python += [f"-k*.{case}" for case in set(re.findall(r"def (test_\w+)", sources)) - CHANGED]
+        python += [f"-k*.{case}" for case in set(re.findall(r"def (test_\w+)", sources)) - CHANGED - skipped]
         tests["client_java"]["cmd"] += java_filter(build)  # the script adds the main class after its arguments
         # A released tree has no git history, from which its tests could read the releases before it.
         for commit in released.commits():
@@ -138,7 +145,8 @@ class Mixed(unittest.TestCase):
         loaded = subprocess.check_output(["ldd", old / "examples/leader"], env=os.environ | library, text=True)
         self.assertIn(f"{BUILD}/src/client/libfencelock.so", loaded)
         self.run_users(old, library, [NODE_CASES, (old / "tests/clients/go-installed", go),
-                                      *((old / path, BUILD / path) for path in paths)])
+                                      *((old / path, BUILD / path) for path in paths)],
+                       skipped=CHANGED_IN_LIBRARIES)
 
     def check_tool(self, tool, node):
         """`tool` and `node` are build directories."""
