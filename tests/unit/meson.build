@@ -73,7 +73,7 @@ told_tests = [
     ['recovery', ['succession'], [], [identity_bugs_dep, recovery_dep]],
     ['rpc', ['rpc_failover'], [], [failover_bugs_dep]],
     ['core', ['core_rights'], [], [core_bugs_dep]],
-    ['node', ['node_fast', 'node_leases', 'node_quotas', 'node_rights', 'node_stories'], ['node/node_rig.c'], [node_bugs_dep]],
+    ['node', ['node_fast', 'node_leases', 'node_promises', 'node_quotas', 'node_rights', 'node_stories'], ['node/node_rig.c'], [node_bugs_dep]],
     ['node', ['node_traffic'], [], [node_bugs_dep]],
     ['raft', ['raft_engine'], ['raft/engine_rig.c'], [engine_bugs_dep]],
     ['raft', ['raft_rules'], ['raft/engine_rig.c', 'raft/raft_rules_change.c', 'raft/raft_rules_election.c', 'raft/raft_rules_log.c', 'raft/raft_rules_snapshot.c',

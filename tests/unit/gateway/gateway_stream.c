@@ -934,7 +934,93 @@ TEST_WITH(a_watch_that_missed_changes_ends_with_a_reason, struct rig *rig)
     assert_ended(call, FL_RPC_ABORTED, "WATCH_INTERRUPTED");
 }
 
-SEEDED_BUGS(FL_BUG_GATEWAY_ACKS_BY_ITSELF, FL_BUG_GATEWAY_ASKS_A_FULL_LEADER,
+/* --- G15, N15: promised releases --- */
+
+/* The leader promises request 12. */
+static void promise_release(struct rig *rig, struct fl_rpc_call *call)
+{
+    Fencelock__V1__ReleaseRequest release = FENCELOCK__V1__RELEASE_REQUEST__INIT;
+    request_t message = REQUEST_INIT;
+
+    release.name = (char *)"invoice/1";
+    release.token = 42;
+    release.request_id = 12;
+    release.accepts_promise = true;
+    message.message_case = SAYS(RELEASE);
+    message.release = &release;
+    call_send(call, &message.base);
+    rig_reply(rig, rig_last(rig, FL_REQ_RELEASE), (struct fl_reply){.answer = FL_ANS_QUEUED});
+    assert_int_equal(hear(call, HEARS(PROMISED))->promised->request_id, 12);
+}
+
+TEST_WITH(a_promised_release_is_answered_again_after_its_commit, struct rig *rig)
+{
+    struct fl_rpc_call *call = opened(rig, NULL);
+
+    promise_release(rig, call);
+    assert_false(call_has_message(call));
+    rig_reply(rig, rig_last(rig, FL_REQ_RELEASE), (struct fl_reply){.index = 9});
+    assert_int_equal(hear(call, HEARS(RELEASED))->released->response->log_index, 9);
+}
+
+TEST_WITH(a_promised_release_outlasts_its_stream, struct rig *rig)
+{
+    struct fl_rpc_call *call = opened(rig, NULL);
+
+    say_release(call, 11, 41); /* not promised, so its client repeats it */
+    promise_release(rig, call);
+    call_gone(call, FL_RPC_GONE_LOST);
+    rig_forget_requests(rig);
+    rig_push_leader(rig, 0, 3, 6);
+    assert_int_equal(rig_count(rig, FL_REQ_RELEASE), 1);
+    assert_int_equal(rig_last(rig, FL_REQ_RELEASE)->request.release.token, 42);
+    rig_reply(rig, rig_last(rig, FL_REQ_RELEASE), (struct fl_reply){.index = 9});
+}
+
+TEST_WITH(a_new_leader_gets_a_streams_releases_before_the_report, struct rig *rig)
+{
+    promise_release(rig, opened(rig, NULL));
+    rig_forget_requests(rig);
+    rig_push_leader(rig, 0, 3, 6);
+    assert_int_equal(rig->requests[0].request.type, FL_REQ_RELEASE);
+    assert_int_equal(rig->n_repeated, 1);
+    assert_int_equal(rig->repeated_after, 1);
+}
+
+TEST_WITH(a_resumed_session_is_reported_only_after_its_first_heartbeat, struct rig *rig)
+{
+    struct fl_rpc_call *call = say_resume(rig);
+
+    rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION),
+              (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 10000});
+    assert_true(hear(call, HEARS(OPENED))->opened->promises_releases);
+    rig_push_leader(rig, 0, 3, 6);
+    assert_int_equal(rig->n_repeated, 0);
+    say_heartbeat(call, 1);
+    say_heartbeat(call, 2);
+    assert_int_equal(rig->n_repeated, 1);
+}
+
+static bool has_message(void *call)
+{
+    return call_has_message(call);
+}
+
+TEST_WITH(a_client_with_an_open_promise_hears_that_there_is_no_leader, struct rig *rig)
+{
+    struct fl_rpc_call *call = opened(rig, NULL);
+    const response_t *response;
+
+    promise_release(rig, call);
+    fl_gateway_link_down(rig->gateway, 1);
+    rig_wait(rig, has_message, call);
+    response = hear(call, HEARS(ERROR));
+    assert_int_equal(response->error->request_id, 12);
+    assert_string_equal(response->error->reason, "NO_LEADER");
+}
+
+SEEDED_BUGS(FL_BUG_PROMISE_ENDS_WITH_STREAM, FL_BUG_PROMISE_HEARD_AT_RESUME,
+            FL_BUG_GATEWAY_ACKS_BY_ITSELF, FL_BUG_GATEWAY_ASKS_A_FULL_LEADER,
             FL_BUG_GATEWAY_STAYS_WITHOUT_LEADER, FL_BUG_GATEWAY_SESSION_ENDS_WITH_STREAM,
             FL_BUG_GATEWAY_WATCH_REPEATS, FL_BUG_GATEWAY_WATCH_FORGETS_SKIP,
             FL_BUG_GATEWAY_WATCH_IGNORES_RULES)

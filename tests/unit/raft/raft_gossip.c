@@ -279,3 +279,17 @@ TEST(only_voters_need_zones)
     assert_int_equal(text.len, 0);
     fl_buf_deinit(&text);
 }
+
+TEST(promises_need_the_word_of_every_voter_on_its_present_connection)
+{
+    struct fl_gossip gossip = {.ours.disk.server = 1};
+
+    hear(&gossip, 1000, 2, (struct fl_gossip_news){0});
+    assert_false(fl_gossip_voters_honour_promises(&gossip, members, 4));
+    hear(&gossip, 1000, 3, (struct fl_gossip_news){0});
+    assert_true(fl_gossip_voters_honour_promises(&gossip, members, 4)); /* 4 is a standby */
+    fl_gossip_note_connection_change(&gossip, 3);
+    assert_false(fl_gossip_voters_honour_promises(&gossip, members, 4));
+    hear(&gossip, 2000, 3, (struct fl_gossip_news){0});
+    assert_true(fl_gossip_voters_honour_promises(&gossip, members, 4));
+}
