@@ -180,6 +180,14 @@ static void note_released(struct app_session *s,
                          release->asked_us);
 }
 
+static void note_promised(struct app_session *s, uint64_t request_id)
+{
+    const struct app_release *release = &s->releases[request_id % APP_RELEASES_MAX];
+
+    if (release->request_id == request_id)
+        promises_returned(checker_cluster_of(s->app->checker, s->number), s->app, release->token);
+}
+
 /* Reports an answer of the log, with its index. */
 static void note_answer(struct app_session *s, const Fencelock__V1__OpenSessionResponse *response)
 {
@@ -193,6 +201,8 @@ static void note_answer(struct app_session *s, const Fencelock__V1__OpenSessionR
     }
     if (response->message_case == FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_RELEASED)
         note_released(s, response->released);
+    if (response->message_case == FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_PROMISED)
+        note_promised(s, response->promised->request_id);
     timeline_mix(app->process.time, (uint64_t)response->message_case << 32 ^ index ^ id);
     for (unsigned i = 0; i < n_workers(app) && index != 0 && cluster != NULL; i++) {
         struct app_worker *worker = &app->workers[i];

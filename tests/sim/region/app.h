@@ -91,6 +91,9 @@ struct app {
     unsigned n_leases;
     struct fast_tier *fast; /* which checks its locks, all fast ones; NULL: they are strict */
     bool is_direct;
+    /* Called when a release of a strict lock has returned with success; may be NULL. */
+    void (*released)(void *ctx, const struct fl_client_request *request);
+    void *ctx;
 
     struct fl_loop loop;
     struct fl_service service;
@@ -117,12 +120,15 @@ uint32_t app_session_at(const struct app *app, const struct truth *cluster);
 /* That has the stream of its first session; NULL: none. */
 struct gateway_host *app_gateway(const struct app *app);
 
+/* An idle worker tries to take the name now, or the application reads it. */
+void app_rival(struct app *app, unsigned name, int mode);
+
 /* For scripted applications. */
 void app_ask(struct app *app, unsigned worker, unsigned name, int mode, uint32_t wait_ms);
 void app_ask_for_lease(struct app *app, unsigned name, uint32_t wait_ms, bool newest_only);
 void app_extend_lease(struct app *app);
 void app_give_back(struct app *app, unsigned worker);
-void app_release_in_background(struct app *app, unsigned worker);
+void app_free_lock(struct app *app, unsigned worker); /* without waiting for its release */
 void app_write(struct app *app, unsigned worker);
 bool app_holds(const struct app *app, unsigned worker);
 

@@ -345,6 +345,7 @@ void checker_effect(struct checker *j, struct truth *cluster, const struct fl_ef
         break;
     case FL_EFF_HOLD_END:
         on_hold_end(j, cluster, effect);
+        promises_hold_ended(cluster, effect);
         break;
     case FL_EFF_SESSION_OPEN:
         on_session_open(j, session_of(j, effect->session.low));

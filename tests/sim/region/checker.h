@@ -5,6 +5,7 @@
 #define FL_TESTS_SIM_CHECKER_H
 
 #include "core/machine.h"
+#include "promises.h"
 #include "timeline.h"
 
 /* Maximum error of each clock's rate; a client relies on its lease for TTL (1 - rho) / (1 + rho).
@@ -105,6 +106,7 @@ struct checker {
     unsigned n_tables;
     uint64_t grants, expiries, forced, kinds[CHECKER_KINDS];
     struct hold_changes hold_changes;
+    struct promise_counts promises;
     struct checker_session *sessions[CHECKER_SESSIONS_MAX]; /* owned; NULL: unknown */
     struct checker_name names[CHECKER_NAMES_MAX];
 };
@@ -138,7 +140,7 @@ void checker_granted(struct checker *j, uint32_t session, uint64_t request, fl_t
 void checker_refused(struct checker *j, uint32_t session, uint64_t request, enum fl_answer answer);
 /* Until now, the client has waited for this request and has not cancelled it. */
 void checker_waited(struct checker *j, uint32_t session, uint64_t request);
-/* The client was told that its release took effect, at this index (0: it was not told). */
+/* The client was told that its release was committed, at this index (0: it was not told). */
 void checker_released(struct checker *j, uint32_t session, fl_token token, uint64_t index,
                       uint64_t asked_us);
 /* A heartbeat arrived at the leader. */

@@ -298,6 +298,39 @@ static void cut_some(struct region *g)
                 g, 0);
 }
 
+/* Few other faults hit the milliseconds in which a promise is open. */
+static void on_open_promise(void *ctx, uint64_t id, const void *, size_t)
+{
+    struct region *g = ctx;
+    struct replica *leader = &g->replicas[id];
+    uint64_t choice = between(g, 0, 3);
+
+    if (!g->has_faults || region_leader(g) != leader)
+        return;
+    if (choice <= 1 && g->options.has_crashes) {
+        crash(g, leader, g->options.has_power_cuts && one_in(g, 2), between(g, 10 * MS, 2 * S));
+    } else if (choice == 2 && g->options.has_cuts) {
+        cut_leader(g);
+        timeline_in(g->time, between(g, S, 4 * S), on_heal, g, 0);
+    } else if (choice == 3 && g->options.has_changes && replica_transfer(leader, 0) == FL_OK) {
+        timeline_tell(g->time, "%s transfers leadership", leader->process.name);
+    } else {
+        return;
+    }
+    count(g, FAULT_AFTER_PROMISE);
+    g->has_risky_promise = true;
+}
+
+void region_node_promised(void *ctx, unsigned node)
+{
+    struct region *g = ctx;
+
+    if (!g->has_faults || g->time->now_us < g->promise_fault_us || !one_in(g, 4))
+        return;
+    g->promise_fault_us = g->time->now_us + between(g, 2 * S, 20 * S);
+    timeline_in(g->time, 1, on_open_promise, g, node);
+}
+
 static void change_weather(struct region *g)
 {
     g->net->drop = one_in(g, 2) ? 0 : (unsigned)between(g, 0, 200);

@@ -14,6 +14,8 @@ static void check_holders(const struct look *look, const struct truth *cluster,
     for (size_t i = 0; i < response->n_holders; i++)
         sum += truth_holder_hash(response->holders[i]->token,
                                  fl_str_from(response->holders[i]->value));
+    for (size_t i = 0; i < response->n_holders; i++)
+        promises_shown(look->cluster, response->holders[i]->token, look->asked_us, "a read");
     if (truth_holders(cluster, look->name, response->log_index, &expected) && sum != expected)
         timeline_fail(cluster->time,
                       "L13, L15: a query shows other holders of %s than at entry %llu",

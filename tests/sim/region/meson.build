@@ -1,7 +1,7 @@
 # A simulated region: all layers with decisions, with their seeded bugs, on a simulated network, disks and clocks.
 region_sources = files(
     'app.c', 'caller.c', 'channel.c', 'checker.c', 'fake_system.c', 'faults.c', 'fence.c', 'gateway_host.c',
-    'gateway_host_rpc.c', 'linear.c', 'liveness.c', 'look.c', 'losses.c', 'net.c', 'observer.c', 'phases.c', 'process.c',
+    'gateway_host_rpc.c', 'linear.c', 'liveness.c', 'look.c', 'losses.c', 'net.c', 'observer.c', 'phases.c', 'process.c', 'promises.c',
     'region.c', 'replica.c', 'replica_checks.c', 'replica_gateway.c', 'restore.c', 'rights.c', 'rogue.c', 'timeline.c', 'truth.c', 'wish.c', 'worker.c',
     'world.c', 'operator.c', 'operator_losses.c', 'operator_nodes.c', 'operator_table.c', 'successions.c', 'tables.c', 'tool.c',
     'zones.c', 'blame.c', 'copies.c', 'documents.c',
@@ -42,7 +42,7 @@ fencelock_sim = executable('fencelock-sim', fencelock_sim_sources,
 
 # Published failures of other systems, repeated here.
 museum = executable('museum', 'museum.c', 'museum_clients.c', 'museum_cluster.c', 'museum_operator.c', 'museum_queues.c',
-    'museum_leaders.c', 'museum_voters.c', 'museum_words.c', 'museum_work.c',
+    'museum_leaders.c', 'museum_promises.c', 'museum_voters.c', 'museum_words.c', 'museum_work.c',
     dependencies: [region_dep, cmocka])
 test('museum', museum, suite: 'sim', protocol: 'exitcode', timeout: 120)
 

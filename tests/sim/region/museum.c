@@ -70,6 +70,6 @@ int main(int argc, char **argv)
     setvbuf(stdout, NULL, _IONBF, 0);
     n_bad = visit(museum_clients, name) + visit(museum_cluster, name) +
             visit(museum_operator, name) + visit(museum_queues, name) + visit(museum_voters, name) +
-            visit(museum_leaders, name) + visit(museum_work, name);
+            visit(museum_leaders, name) + visit(museum_promises, name) + visit(museum_work, name);
     return n_bad == 0 && n_told > 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -29,7 +29,7 @@ struct exhibit {
 
 /* Each list ends with a NULL name. */
 extern const struct exhibit museum_clients[], museum_cluster[], museum_operator[], museum_queues[],
-    museum_leaders[], museum_voters[], museum_work[];
+    museum_leaders[], museum_promises[], museum_voters[], museum_work[];
 
 /* The region of the present story. */
 extern struct region *region;

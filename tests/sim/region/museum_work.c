@@ -92,29 +92,29 @@ static void a_warm_region_of(unsigned nodes)
 
 /* --- Replication --- */
 
-/* Two commits on five disks are ten syncs. */
+/* Two commits on five disks are ten syncs. The promise adds two packets and a wake-up. */
 static void a_lone_lock_on_five_nodes_gets_no_echo(void)
 {
     a_warm_region_of(5);
-    expect_work(lone_lock, (struct work){.syncs = 1010, .packets = 2550, .wake_ups = 3000});
+    expect_work(lone_lock, (struct work){.syncs = 1010, .packets = 2820, .wake_ups = 3200});
     the_end();
 }
 
 /* --- Commands that start no entry --- */
 
-static void lock_with_background_release(unsigned number)
+static void lock_with_promised_release(unsigned number)
 {
     asks_as(ANN, number % 2, L, FL_EXCLUSIVE, 0);
     while (!app_holds(&region->apps[ANN], number % 2))
         moment();
-    app_release_in_background(&region->apps[ANN], number % 2);
+    app_give_back(&region->apps[ANN], number % 2);
 }
 
-static void a_background_release_shares_the_next_entry(void)
+static void a_promised_release_shares_the_next_entry(void)
 {
     a_warm_region_of(3);
-    expect_work(lock_with_background_release,
-                (struct work){.syncs = 310, .packets = 1260, .wake_ups = 960});
+    expect_work(lock_with_promised_release,
+                (struct work){.syncs = 310, .packets = 1460, .wake_ups = 960});
     the_end();
 }
 
@@ -139,7 +139,7 @@ static void a_queue_behind_ann(void)
 static void a_hand_over_takes_one_commit(void)
 {
     a_queue_behind_ann();
-    expect_work(hand_over, (struct work){.syncs = 310, .packets = 1470, .wake_ups = 980});
+    expect_work(hand_over, (struct work){.syncs = 310, .packets = 1670, .wake_ups = 980});
     the_end();
 }
 
@@ -153,7 +153,7 @@ static uint64_t wait_for_entry_us(void)
     return now_us() - start_us;
 }
 
-static void a_background_release_delays_no_waiter(void)
+static void a_promised_release_delays_no_waiter(void)
 {
     a_warm_region_of(3);
     asks(BOB, 0);
@@ -162,22 +162,22 @@ static void a_background_release_delays_no_waiter(void)
         region->replicas[i].disk_hangs_until_us = now_us() + 2 * MS;
     asks(ANN, 60000);
     wait_for_entry_us(); /* so the release arrives before its name has a waiter */
-    app_release_in_background(&region->apps[BOB], 0);
+    app_free_lock(&region->apps[BOB], 0);
     assert_in_range(wait_for_entry_us(), 0, 3 * MS);
     until_held_by(ANN);
     the_end();
 }
 
-static void a_read_ends_the_wait_of_a_background_release(void)
+static void a_read_ends_the_wait_of_a_promised_release(void)
 {
     struct app *ann;
 
     a_warm_region_of(3);
     ann = &region->apps[ANN];
-    lock_with_background_release(0);
+    lock_with_promised_release(0);
     assert_in_range(wait_for_entry_us(), 4 * MS, 6 * MS);
     until_idle(ANN);
-    lock_with_background_release(0);
+    lock_with_promised_release(0);
     after(1);
     look_start(&ann->look, app_gateway(ann)->address, L);
     assert_in_range(wait_for_entry_us(), 0, 2 * MS);
@@ -193,7 +193,7 @@ static void a_try_is_not_refused_for_a_lock_released_before(void)
     ann = &region->apps[ANN];
     fl_node_set_quotas(leader()->node,
                        &(struct fl_quotas){.prefixes = {{"n", .holds = 1}}, .n_prefixes = 1});
-    lock_with_background_release(0);
+    lock_with_promised_release(0);
     asks_as(ANN, 1, M, FL_EXCLUSIVE, 0);
     after(500);
     assert_true(app_holds(ann, 1));
@@ -202,10 +202,10 @@ static void a_try_is_not_refused_for_a_lock_released_before(void)
 
 const struct exhibit museum_work[] = {
     EXHIBIT(a_lone_lock_on_five_nodes_gets_no_echo, ENGINE_ECHOES),
-    EXHIBIT(a_background_release_shares_the_next_entry, NODE_HURRIES_PROMISED_RELEASE),
+    EXHIBIT(a_promised_release_shares_the_next_entry, NODE_HURRIES_PROMISED_RELEASE),
     EXHIBIT(a_hand_over_takes_one_commit, NODE_WAITER_STARTS_ENTRY),
-    EXHIBIT(a_background_release_delays_no_waiter, NODE_PATIENT_DESPITE_WAITER),
-    EXHIBIT(a_read_ends_the_wait_of_a_background_release, NODE_PATIENT_DESPITE_READ),
-    EXHIBIT(a_try_is_not_refused_for_a_lock_released_before, HOLD_OVERTAKES_RELEASE),
+    EXHIBIT(a_promised_release_delays_no_waiter, NODE_PATIENT_DESPITE_WAITER),
+    EXHIBIT(a_read_ends_the_wait_of_a_promised_release, NODE_PATIENT_DESPITE_READ),
+    EXHIBIT(a_try_is_not_refused_for_a_lock_released_before, NONE),
     {0},
 };

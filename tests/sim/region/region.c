@@ -210,6 +210,38 @@ static void on_condemned(void *ctx, struct fl_session_id session)
     rogue_beat_for(&g->rogue, session);
 }
 
+struct released_lock {
+    unsigned name;
+    int mode;
+    fl_token token;
+};
+
+static void on_rival(void *ctx, uint64_t, const void *data, size_t)
+{
+    struct region *g = ctx;
+    const struct released_lock *lock = data;
+
+    if (g->has_faults && g->options.has_force && timeline_one_in(g->time, 16))
+        rogue_force_release(&g->rogue, wish_name(lock->name), lock->token);
+    else if (g->options.lessees != 0 && timeline_one_in(g->time, 32))
+        app_rival(&g->lessees[between(g->time, 0, g->options.lessees - 1)], lock->name, lock->mode);
+    else
+        app_rival(&g->apps[between(g->time, 0, g->options.apps - 1)], lock->name, lock->mode);
+}
+
+/* N14, N15: as if the holder had told a rival that it is done. */
+static void on_released(void *ctx, const struct fl_client_request *request)
+{
+    struct region *g = ctx;
+    struct released_lock lock = {wish_number(request->name),
+                                 request->mode == FL_COUNTED ? FL_COUNTED : FL_EXCLUSIVE,
+                                 request->token};
+
+    if (!g->options.app.is_scripted && (g->has_risky_promise || timeline_one_in(g->time, 3)))
+        timeline_at(g->time, g->time->now_us + 1, on_rival, g, 0, &lock, sizeof lock);
+    g->has_risky_promise = false;
+}
+
 /* A heartbeat counts when it arrived at the leader, even if the leader is stopped (T9). */
 void region_note_arrival(struct region *g, const struct process *process, const void *data,
                          size_t len)
@@ -231,6 +263,7 @@ static void add_cluster(struct region *g)
     g->truth = truth_new(g->checker, g->options.replica.work, g->options.replica.holder_scan_max);
     g->truth->committed_entry = on_committed;
     g->truth->condemned = on_condemned;
+    g->truth->promised = region_node_promised;
     g->truth->ctx = g;
 }
 
@@ -267,6 +300,8 @@ void region_init(struct region *g, struct world *w, const struct region_options 
     for (unsigned i = 0; i < g->options.apps; i++) {
         region_add_process(g, &g->apps[i].process, "client", i + 1);
         app_init(&g->apps[i], g->checker, g->fence, g->endpoints, &g->options.app);
+        g->apps[i].released = on_released;
+        g->apps[i].ctx = g;
     }
     for (unsigned i = 0; i < g->options.lessees; i++) {
         region_add_process(g, &g->lessees[i].process, "lessee", i + 1);

@@ -51,8 +51,10 @@ struct region {
     unsigned first_process, n_processes;
     bool has_clients; /* they run, or are started again after a crash */
     bool has_faults;
-    bool needs_tls;  /* which a probe lacks */
-    uint64_t storms; /* how often faults have begun */
+    bool has_risky_promise;    /* its leader has just failed, so the next release gets a rival */
+    bool needs_tls;            /* which a probe lacks */
+    uint64_t promise_fault_us; /* no leader fails after a promise before then */
+    uint64_t storms;           /* how often faults have begun */
 };
 
 void region_draw(struct region_options *options, struct timeline *time);
@@ -89,6 +91,8 @@ void region_isolate(struct region *region);
 void region_cut_gateways(struct region *region);
 /* For a replica's `reached`. */
 void region_node_reached(void *region, struct replica *r);
+/* For a cluster's `promised`. */
+void region_node_promised(void *region, unsigned node);
 /* Starts no new faults; present ones continue. */
 void region_faults_end(struct region *region);
 /* Ends all faults at once. */

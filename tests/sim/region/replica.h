@@ -16,6 +16,7 @@
 #define REPLICAS_MAX         15
 #define REPLICA_BEATS        1024
 #define REPLICA_ACQUIRES     32
+#define REPLICA_RELEASES     256
 #define REPLICA_ROUNDS       256
 #define REPLICA_SESSIONS     CHECKER_SESSIONS_MAX
 #define REPLICA_LINKS_MAX    64
@@ -184,6 +185,13 @@ struct replica {
         uint64_t request_id;
         bool is_written;          /* the node has proposed it since it arrived */
     } acquires[REPLICA_ACQUIRES]; /* the latest acquires, by tag */
+    struct replica_release {
+        uint64_t link, tag;
+        struct fl_session_id session;
+        fl_token token; /* 0: answered */
+        bool is_promised;
+    } releases[REPLICA_RELEASES]; /* the latest releases from streams */
+    unsigned n_releases;
     struct replica_counts counts;
 };
 

@@ -283,8 +283,10 @@ void replica__note_role(struct replica *r, uint64_t term, bool is_leader)
 void replica__note_applied(struct replica *r, uint64_t index, uint64_t term)
 {
     (void)index;
-    if (r->leads && r->term == term && r->settled_ms == 0)
-        r->settled_ms = process_now_ms(&r->process);
+    if (!r->leads || r->term != term || r->settled_ms != 0)
+        return;
+    r->settled_ms = process_now_ms(&r->process);
+    promises_inherited(r);
 }
 
 /* T3, with its exception: the log may know that the session is silent. */
@@ -364,6 +366,46 @@ static void check_split(struct replica *r, uint64_t link, const struct fl_reply 
         timeline_fail(r->process.time, "P10: SET_SPLIT for a set whose prefixes have one home");
 }
 
+static void note_release(struct replica *r, uint64_t link, const struct fl_request *request)
+{
+    r->releases[r->n_releases++ % REPLICA_RELEASES] =
+        (struct replica_release){link, request->tag, request->session, request->release.token};
+    promises_arrived(r, request->release.token);
+}
+
+/* NULL: it is unary, or too old. */
+static struct replica_release *find_release(struct replica *r, uint64_t link, uint64_t tag)
+{
+    for (unsigned age = 1; age <= REPLICA_RELEASES; age++) {
+        struct replica_release *release = &r->releases[(r->n_releases - age) % REPLICA_RELEASES];
+
+        if (release->link == link && release->tag == tag)
+            return release;
+    }
+    return NULL;
+}
+
+/* N14: nothing excuses a failure at the leader that has made the promise. */
+static void check_release(struct replica *r, uint64_t link, const struct fl_reply *reply)
+{
+    struct replica_release *release = find_release(r, link, reply->tag);
+
+    if (release == NULL)
+        return;
+    if (reply->status == FL_REPLY_ANSWER && reply->answer == FL_ANS_QUEUED) {
+        release->is_promised = true;
+        promises_made(r, release->session, release->token);
+        return;
+    }
+    if (reply->status == FL_REPLY_NOT_LEADER)
+        promises_dropped(r, release->token);
+    else if (release->is_promised &&
+             (reply->status != FL_REPLY_ANSWER || reply->answer != FL_ANS_OK))
+        timeline_fail(r->process.time, "N14: node %u has promised a release that fails (answer %d)",
+                      r->id, (int)reply->answer);
+    release->token = 0;
+}
+
 /* The node reads the request now. */
 void replica__note_request(struct replica *r, uint64_t link, const void *data, size_t len)
 {
@@ -378,6 +420,8 @@ void replica__note_request(struct replica *r, uint64_t link, const void *data, s
             link, request.tag, request.session, request.acquire.request_id, false};
     if (request.type == FL_REQ_ACQUIRE && request.acquire.terms.also.len != 0)
         note_set(r, link, &request);
+    if (request.type == FL_REQ_RELEASE && !request.release.is_unary)
+        note_release(r, link, &request);
     if (request.type != FL_REQ_KEEP_ALIVE)
         return;
     r->beats[request.tag % REPLICA_BEATS] = (struct replica_beat){
@@ -392,12 +436,16 @@ void replica__note_request(struct replica *r, uint64_t link, const void *data, s
     heard->link = link;
 }
 
-/* N2: a leader that does not know its sessions yet loses their heartbeats with the link. */
+/* N2: a leader that does not know its sessions yet loses their heartbeats with the link, and
+ * their releases too. */
 void replica__note_link_down(struct replica *r, uint64_t link)
 {
     for (unsigned i = 0; i < REPLICA_SESSIONS && r->leads && r->settled_ms == 0; i++)
         if (r->heard[i].link == link)
             r->heard[i].term = 0;
+    for (unsigned i = 0; i < REPLICA_RELEASES && r->leads && r->settled_ms == 0; i++)
+        if (r->releases[i].link == link)
+            promises_dropped(r, r->releases[i].token);
 }
 
 /* N8, N4: a heartbeat waits only for its confirmation, or for the end of a silence noted in the
@@ -461,6 +509,8 @@ void replica__check_frame(struct replica *r, uint64_t link, const uint8_t *data,
         check_acknowledgement(r, link, &reply);
     if (reply.status == FL_REPLY_ANSWER && reply.answer == FL_ANS_SET_SPLIT)
         check_split(r, link, &reply);
+    if (reply.request_type == FL_REQ_RELEASE)
+        check_release(r, link, &reply);
     if (fl_reply_is_refunded(&reply))
         check_refund(r, link, &reply);
     fl_reply_deinit(&reply);

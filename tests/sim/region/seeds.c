@@ -95,6 +95,15 @@ static void play(struct world *world, uint64_t seed, struct operator_desk *desk)
     operator_play(desk);
 }
 
+static void add_promises(struct promise_counts *sum, const struct promise_counts *counts)
+{
+    sum->returned += counts->returned;
+    sum->inherited += counts->inherited;
+    sum->lapsed += counts->lapsed;
+    sum->contradicted += counts->contradicted;
+    sum->expired += counts->expired;
+}
+
 void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
               struct seed_result *ret_result)
 {
@@ -114,6 +123,7 @@ void seed_run(uint64_t seed, bool is_telling, struct seed_totals *totals,
     }
     totals->events += world->time.n_events;
     totals->expiries += world->checker.expiries;
+    add_promises(&totals->promises, &world->checker.promises);
     totals->refused_writes += world->fence.refused;
     totals->virtual_us += world->time.now_us;
     for (unsigned i = 0; i < WORLD_FAULTS; i++)
@@ -188,6 +198,10 @@ void seed_totals_print(const struct seed_totals *totals, double cpu_s)
            (double)totals->kinds_us / 3.6e9, totals->kinds[KIND_SET], totals->kinds[KIND_LEASE],
            totals->kinds[KIND_VALUE], totals->kinds[KIND_SLOT], totals->kinds[KIND_TAKE],
            totals->kinds[KIND_SUPERSEDED]);
+    printf("%" PRIu64 " promised releases: %" PRIu64 " met a new leader, %" PRIu64
+           " lapsed, %" PRIu64 " of these were contradicted; %" PRIu64 " ended by an expiry\n",
+           totals->promises.returned, totals->promises.inherited, totals->promises.lapsed,
+           totals->promises.contradicted, totals->promises.expired);
     for (unsigned i = 0; i < WORLD_FAULTS; i++)
         if (totals->happened[i] == 0)
             printf("never happened: %s\n", fault_names[i]);

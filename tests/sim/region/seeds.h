@@ -29,6 +29,7 @@ struct seed_totals {
     uint64_t seeds, failed, operations, granted, events, expiries, refused_writes, virtual_us;
     uint64_t happened[WORLD_FAULTS], kinds[CHECKER_KINDS];
     struct hold_changes hold_changes;
+    struct promise_counts promises;
     uint64_t kinds_us; /* of the seeds that draw more than plain locks */
 };
 

@@ -42,7 +42,8 @@ struct truth {
     char line;                  /* there it is "c0" for '0'; 0: no table has listed it */
     bool is_of_another_service; /* so its table is not checked */
     struct linear linear;
-    uint32_t work, holder_scan_max; /* limits of the machine's work per entry; 0: defaults */
+    struct promise promises[PROMISES_MAX]; /* by token */
+    uint32_t work, holder_scan_max;        /* limits of the machine's work per entry; 0: defaults */
     struct fl_machine *machine;
     struct model *model; /* NULL: the log has things that the model does not know */
     struct history *history;
@@ -61,6 +62,8 @@ struct truth {
     void (*committed_entry)(struct truth *truth, uint64_t index, uint64_t term); /* for R4 */
     /* Called when a leader proposes the session's expiry. */
     void (*condemned)(void *ctx, struct fl_session_id session);
+    /* Called when this node has promised a release. */
+    void (*promised)(void *ctx, unsigned node);
     void *ctx;
 };
 

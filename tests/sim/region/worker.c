@@ -90,6 +90,18 @@ static void believe_in_lease(struct app_worker *worker, uint64_t from_us, uint32
 void __real_fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event);
 void __wrap_fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event);
 
+/* No log has the ID of a refused lease, so its cluster is known only if there is no other. */
+static void note_holder(const struct app_worker *worker, fl_token token)
+{
+    struct checker *checker = worker->app->checker;
+
+    if (!worker->app->takes_leases)
+        promises_shown(checker_cluster_of(checker, number_of(worker)), token, worker->requested_us,
+                       "a refusal");
+    else if (checker->n_clusters == 1)
+        promises_shown(checker->clusters[0], token, worker->asked_us, "the refusal of a lease");
+}
+
 static void note_refusal(struct app_worker *worker, const struct fl_hold_event *event)
 {
     struct app *app = worker->app;
@@ -101,6 +113,8 @@ static void note_refusal(struct app_worker *worker, const struct fl_hold_event *
         app->done_us = now_us(worker);
     if (app->fast != NULL)
         return;
+    if (event->error->holder.token != 0 && !worker->hold.request.has_overtaken) /* H7 */
+        note_holder(worker, event->error->holder.token);
     if (code == FL_E_SUPERSEDED) {
         require(worker, worker->wanted.terms.newest_only, "L7: a plain wait was superseded");
         checker_refused(app->checker, number_of(worker), id, FL_ANS_SUPERSEDED);
@@ -136,6 +150,9 @@ void __wrap_fl_hold_step(struct fl_hold *hold, const struct fl_hold_event *event
         worker->app->takes_leases &&
         hold->state == FL_HOLD_RELEASING) /* app.c checks those of sessions, with their index */
         checker_released(worker->app->checker, worker->number, hold->request.token, 0, 0);
+    if (event->type == FL_HOLD_EV_RELEASED && event->error->code == 0 &&
+        hold->request.tier == FL_STRICT && worker->app->released != NULL)
+        worker->app->released(worker->app->ctx, &hold->request);
     __real_fl_hold_step(hold, event);
     if (event->type == FL_HOLD_EV_GRANTED)
         fast_tier_check(worker->app->fast);
@@ -587,6 +604,35 @@ void worker_end(struct app_worker *worker)
     alarm_set(&worker->timer, UINT64_MAX);
 }
 
+static void try_once(struct app_worker *worker, unsigned name, int mode)
+{
+    worker->wanted = wish_plain(&worker->wish, name, mode, 0);
+    worker->asked_us = now_us(worker);
+    alarm_set(&worker->alarm, UINT64_MAX);
+    if (worker->app->takes_leases) {
+        worker->wanted.id = FL_LEASE_REQUEST_ID;
+        worker->wanted.terms.lease_ms = draw_lease_ms(worker);
+        worker->repeats = worker->may_repeat = worker->lease.has_given_id = false;
+        worker->lease.until_ms = 0;
+    }
+    start_hold(worker, 0, false);
+}
+
+void app_rival(struct app *app, unsigned name, int mode)
+{
+    unsigned n_workers = app->takes_leases ? 1 : app->config->workers;
+    struct app_worker *worker = &app->workers[between(app->workers, 0, n_workers - 1)];
+    const struct gateway_host *gateway = app_gateway(app);
+
+    if (!app->process.is_up || process_is_paused(&app->process) || app->service.is_stopping)
+        return;
+    fake_system_enter(&app->process);
+    if (worker->state != WORKER_IDLE || app->n_leases >= LEASES_MAX / 2 || one_in(worker, 3))
+        look_start(&app->look, gateway != NULL ? gateway->address : app->endpoints, name);
+    else if (!app__closes(app))
+        try_once(worker, name, mode);
+}
+
 /* --- Scripts --- */
 
 void app_ask(struct app *app, unsigned worker, unsigned name, int mode, uint32_t wait_ms)
@@ -623,7 +669,7 @@ void app_give_back(struct app *app, unsigned worker)
     give_back(&app->workers[worker], FL_HOLD_EV_RELEASE);
 }
 
-void app_release_in_background(struct app *app, unsigned worker)
+void app_free_lock(struct app *app, unsigned worker)
 {
     give_back(&app->workers[worker], FL_HOLD_EV_FORGET);
 }

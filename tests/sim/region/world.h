@@ -13,6 +13,7 @@
     X(NODE_WITHOUT_POWER, "a node loses power")                                                    \
     X(NODE_STOPPED, "a node is shut down")                                                         \
     X(POWER_AT_MILESTONE, "a node loses power right after a snapshot or a start")                  \
+    X(AFTER_PROMISE, "a leader fails right after it has promised a release")                       \
     X(GATEWAY_STOPPED, "a gateway is stopped")                                                     \
     X(GATEWAY_KILLED, "a gateway is killed")                                                       \
     X(CLIENT_KILLED, "a client is killed")                                                         \
