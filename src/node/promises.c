@@ -80,6 +80,7 @@ void fl_node__promises_heard(struct fl_node *node, struct live_session *live)
 {
     struct promises *promises = &node->promises;
 
+    live->has_refused_release = false;
     fl_list_remove(&live->in_unheard);
     fl_list_move_all(&promises->to_check, &live->deferred);
     if (fl_list_is_empty(&promises->unheard))
@@ -90,7 +91,7 @@ FL_SERVE(releases_repeated)
 {
     struct live_session *live = fl_node__live_session(node, request->session);
 
-    if (live != nullptr)
+    if (live != nullptr && !live->has_refused_release)
         fl_node__promises_heard(node, live);
     fl_node__answer_ok(node, link, request);
 }
@@ -155,7 +156,8 @@ void fl_node__promises_committed(struct fl_node *node, struct batch *batch)
     fl_list_move_all(&node->promises.to_serve, &batch->deferred);
 }
 
-/* The leader is being transferred. If that fails, the gateways repeat the releases here. */
+/* The leader is being transferred. If that fails, the gateways repeat the releases here. A report
+ * that they have done so may already be on its way, behind the releases that we refuse now. */
 void fl_node__promises_refused(struct fl_node *node, struct batch *batch)
 {
     node->promises.fresh_until_ms = 0;
@@ -163,8 +165,10 @@ void fl_node__promises_refused(struct fl_node *node, struct batch *batch)
     for (size_t i = 0; i < batch->n; i++) {
         struct live_session *live = fl_node__live_session(node, batch->commands[i].session);
 
-        if (live != nullptr && is_pending(node, live->release_serial))
-            fl_node__promises_doubt(node, live);
+        if (live == nullptr || !is_pending(node, live->release_serial))
+            continue;
+        fl_node__promises_doubt(node, live);
+        live->has_refused_release = true;
     }
 }
 

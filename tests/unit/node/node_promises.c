@@ -371,6 +371,7 @@ TEST_WITH(a_batch_that_a_transfer_refuses_makes_its_holders_unheard, struct rig 
     rig_pass(rig, 50);
     rig->refuses = false;
     assert_int_equal(find_reply(rig, promised, false)->status, FL_REPLY_NOT_LEADER);
+    rig_hear(rig, ALICE); /* her gateway sent this before it saw the refusal */
     tag = bob_tries(rig, "a", FL_MODE_EXCLUSIVE);
     expect_deferred(rig, tag);
     release(rig);
