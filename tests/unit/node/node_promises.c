@@ -472,6 +472,18 @@ TEST_WITH(an_inherited_reader_delays_a_writer_but_no_reader, struct rig *rig)
     assert_true(rig_has_reply(rig, reader, FL_ANS_GRANTED));
 }
 
+/* The refusal would name Alice as the holder. The writer's wait is first in a batch, then in the
+ * state that the next leader inherits. */
+TEST_WITH(a_reader_behind_a_queued_writer_waits_for_an_inherited_reader, struct rig *rig)
+{
+    alice_takes(rig, try_of(rig, ALICE, "s", FL_MODE_SHARED));
+    change_leader(rig);
+    rig_acquire(rig, CAROL, 1, "s", 5000);
+    expect_deferred(rig, bob_tries(rig, "s", FL_MODE_SHARED));
+    change_leader(rig);
+    expect_deferred(rig, bob_tries(rig, "s", FL_MODE_SHARED));
+}
+
 static void expect_grant_after_release(struct rig *rig, uint64_t tag, const char *name,
                                        fl_token held)
 {
