@@ -1,7 +1,6 @@
 #include "promises.h"
 
-#include "app.h"
-#include "replica.h"
+#include "region.h"
 
 typedef unsigned long long ull;
 
@@ -56,11 +55,24 @@ void promises_arrived(struct replica *r, fl_token token)
         promise->kept_term = r->term;
 }
 
-/* The likeliest reason, for the trace. */
+static bool is_cut(const struct process *a, const struct process *b)
+{
+    return a->net->cut[a->number][b->number] || a->net->cut[b->number][a->number];
+}
+
+static bool connects(const struct gateway_host *gateway, const struct app *holder,
+                     const struct replica *leader)
+{
+    return gateway != nullptr && gateway->process.is_up && !process_is_paused(&gateway->process) &&
+           !is_cut(&gateway->process, &holder->process) &&
+           !is_cut(&gateway->process, &leader->process);
+}
+
+/* The likeliest reason, for the trace. It sees only the end of the grace period. */
 static const char *why_missing(const struct promise *promise, const struct replica *leader)
 {
+    const struct region *region = leader->truth->ctx;
     const struct app *holder = promise->holder;
-    const struct gateway_host *gateway;
 
     if (process_is_paused(&leader->process))
         return "the leader is paused";
@@ -70,18 +82,12 @@ static const char *why_missing(const struct promise *promise, const struct repli
         return "the holder is paused";
     if (app_session_at(holder, leader->truth) != promise->session)
         return "the holder has given up its session";
-    gateway = app_gateway(holder);
-    if (gateway == nullptr || !gateway->process.is_up)
-        return "the holder has no gateway";
-    if (process_is_paused(&gateway->process))
-        return "its gateway is paused";
-    if (leader->net->cut[holder->process.number][gateway->process.number] ||
-        leader->net->cut[gateway->process.number][holder->process.number])
-        return "the holder is cut off from its gateway";
-    if (leader->net->cut[leader->process.number][gateway->process.number] ||
-        leader->net->cut[gateway->process.number][leader->process.number])
-        return "its gateway is cut off from the leader";
-    return "the holder is still on its way";
+    if (connects(app_gateway(holder), holder, leader))
+        return "the holder's gateway has not reached the leader yet";
+    for (unsigned i = 0; i < region->options.gateways; i++)
+        if (connects(&region->gateways[i], holder, leader))
+            return "the holder has not found a working gateway yet";
+    return "no gateway connects the holder to the leader";
 }
 
 static void end_grace(void *ctx, uint64_t term, const void *, size_t)
