@@ -20,15 +20,18 @@ def main_job(*options):
 
 class MainJob(unittest.TestCase):
     def test_one_caller_has_times_and_costs_for_each_way(self):
-        text, (times, costs) = main_job("--callers", "1")
+        text, (summary, times, costs) = main_job("--callers", "1")
+        self.assertEqual([row[0] for row in summary], list(LANGUAGES))
+        for cells in summary.values():
+            self.assertRegex(";".join(cells), r"^[\d.]+ ms;[\d.]+;[\d.]+ ms;[\d.]+$")
         rows = list(itertools.product(["PostgreSQL", "MariaDB"], ["1", "1 new", "64", "64 new"], LANGUAGES))
         self.assertEqual((list(times), list(costs)), (rows, rows))
         self.assertRegex(text, r"Servers: etcd 3\.\S+, Fencelock \S+, MariaDB \S+, PostgreSQL \d")
         self.assertNotIn("unknown version", text)
         for row in rows:
             with self.subTest(row):
-                self.assertRegex(";".join(times[row]), r"^([\d.]+ ms;){3}([\d.]+ ms \([\d.]+\);?){3}$")
-                self.assertRegex(";".join(costs[row]), r"^(\d+ / [1-9][\d,]* µs( \([\d.]+\))?;?){6}$")
+                self.assertRegex(";".join(times[row]), r"^([\d.]+ ms;){3}([\d.]+ ms \([\d.]+\);?){2}$")
+                self.assertRegex(";".join(costs[row]), r"^(\d+ / [1-9][\d,]* µs( \([\d.]+\))?;?){5}$")
                 bare, advisory, etcd = (int(cell.split()[0]) for cell in costs[row][:3])
                 database, _, language = row
                 sends_no_begin = language == "Java" or (database, language) == ("MariaDB", "Python")
@@ -39,7 +42,7 @@ class MainJob(unittest.TestCase):
         _, (rates,) = main_job("go", "python", "--databases", "postgresql", "--callers", "64", "--names", "1")
         self.assertEqual(list(rates), [("PostgreSQL", "1", "Go"), ("PostgreSQL", "1", "Python")])
         for cells in rates.values():
-            self.assertRegex(";".join(cells), r"^([\d,]+;){3}([\d,]+ \([\d.]+\);?){3}$")
+            self.assertRegex(";".join(cells), r"^([\d,]+;){3}([\d,]+ \([\d.]+\);?){2}$")
 
     def test_bad_input_is_named(self):
         self.assertIn("only to --main-job", run(COMPARE, "--speed", "--callers", "1", code=2).stderr)
