@@ -19,8 +19,8 @@ const detachedFrom = new WeakMap();
  */
 const copyOf = new WeakMap();
 /**
- * The entities whose change has made a transaction fail. MikroORM keeps changes at a rollback, so the request's next flush
- * would save them without the claim, and without the rest of their transaction.
+ * The entities whose change has made a transaction fail. MikroORM keeps changes at a rollback, so a cascade from any
+ * manager would save them without the claim, and without the rest of their transaction.
  * @type {WeakSet<object>}
  */
 const refused = new WeakSet();
@@ -36,9 +36,7 @@ const SUBSCRIBER = {
   onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
     const changed = uow.getChangeSets().map((/** @type {{ entity: any }} */ { entity }) => entity);
     const entity = [...entitiesOf(em), ...copiesIn(em), ...changed].find((candidate) => refused.has(candidate));
-    if (!entity) return;
-    throw new FenceError(`a claimed transaction was rolled back for a change of ${nameOf(entity)}, so this flush could save half ` +
-      "of its work: correct that transaction, and use none of the request's entities again", { reason: "DETACHED_ENTITY" });
+    if (entity) throw rolledBackFor(entity);
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
   // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
@@ -107,11 +105,34 @@ function refuseChanges(manager, findChanges) {
   if (!culprit) return;
   for (const entity of detached.filter((entity) => changesOf(manager, entity).length > 0)) {
     refused.add(entity);
-    entity.__helper.__em?.getEventManager().registerSubscriber(SUBSCRIBER);
+    if (entity.__helper.__em) closeRequest(entity.__helper.__em, entity);
   }
   throw new FenceError(`${nameOf(culprit)} was loaded before a claim, which has detached it, so the change of ` +
     `'${findChanges(manager, culprit)[0]}' cannot be saved: load the entity again after the claim, and change that copy. ` +
     "Let this request fail, because its entities hold half of the work",
+  { reason: "DETACHED_ENTITY" });
+}
+
+/**
+ * Makes the later flushes and transactions of the request's manager fail, even after clear(). A job that continued with its
+ * list would otherwise commit its statements without the changes of its entities. A subscriber cannot do this: it does not
+ * know a transaction's request, and MikroORM never answers a flush that waits behind a failed one.
+ * @param {any} request @param {any} entity
+ */
+function closeRequest(request, entity) {
+  const { fork } = Object.getPrototypeOf(request);
+  request.getEventManager().registerSubscriber(SUBSCRIBER);
+  request.getUnitOfWork(false).commit = () => Promise.reject(rolledBackFor(entity));
+  request.fork = (/** @type {{ clear?: boolean }} */ options = {}) => {
+    if (options.clear === false) throw rolledBackFor(entity); // This is how transactional() forks.
+    return fork.call(request, options);
+  };
+}
+
+/** @param {any} entity */
+function rolledBackFor(entity) {
+  return new FenceError(`a claimed transaction was rolled back for a change of ${nameOf(entity)}, so the request's entities hold ` +
+    "half of its work: correct that transaction. To save anything else, call em.fork(), and load the entities there",
   { reason: "DETACHED_ENTITY" });
 }
 

@@ -2,6 +2,7 @@
 // mikroorm-entities.js URL: programs that load entities, and use them after a claim. A rival is another lock holder.
 const assert = require("node:assert/strict");
 const { after, before, beforeEach, describe, test } = require("node:test");
+const { setImmediate } = require("node:timers/promises");
 const { EntitySchema, MikroORM, RequestContext } = require("@mikro-orm/postgresql");
 const { claim } = require("fencelock");
 
@@ -132,13 +133,12 @@ for (const [name, change, lines] of [
   }
 }
 
-program("a change of an unloaded reference or an unloaded collection is refused", async (request) => {
-  for (const [property, change] of [["balance", ({ account }) => { account.balance = 5; }], ["tags", CHANGES.tags]]) {
-    request.clear();
+for (const [property, change] of [["balance", ({ account }) => { account.balance = 5; }], ["tags", CHANGES.tags]]) {
+  program(`a change of the ${property} of an unloaded reference or collection is refused`, async (request) => {
     const purchase = await request.findOneOrFail(Purchase, 1);
     await assert.rejects(claimed(request, (em) => change(purchase, em)), refusalOf(property));
-  }
-});
+  });
+}
 
 program("persist() does not write a value that was computed from an outdated one", async (request) => {
   const account = await request.findOneOrFail(Account, 1n);
@@ -154,9 +154,9 @@ for (const [name, save] of Object.entries({
   "persist()": (em, purchase) => em.persist(purchase),
 })) {
   program(`${name} does not save a refused change in a fork, or after clear()`, async (request) => {
+    const purchase = await request.findOneOrFail(Purchase, 1);
+    await assert.rejects(claimed(request, () => CHANGES.state(purchase)), refusalOf("state"));
     for (const forks of [true, false]) {
-      const purchase = await request.findOneOrFail(Purchase, 1);
-      await assert.rejects(claimed(request, () => CHANGES.state(purchase)), refusalOf("state"));
       request.clear();
       const em = forks ? request.fork() : request;
       save(em, purchase);
@@ -165,6 +165,35 @@ for (const [name, save] of Object.entries({
     }
   });
 }
+
+for (const claimsAll of [true, false]) {
+  program(`a job that clears its manager after a refusal commits no half of ${claimsAll ? "a claimed" : "another"} item`, async (request) => {
+    await rival("INSERT INTO line (id, cents, purchase_id) VALUES (3, 30, 1)");
+    const reasons = [], pay = (line) => (em) => {
+      line.cents = 0;
+      return em.execute("INSERT INTO stock VALUES (2, ?, 1)", [line.id]);
+    };
+    const lines = await request.findAll(Line, { orderBy: { id: "asc" } });
+    for (const line of [lines[0], ...lines]) { // The first item is retried.
+      await (claimsAll || line.id === 1 ? claimed(request, pay(line)) : request.transactional(pay(line))).catch((error) => {
+        reasons.push(error.reason);
+        request.clear();
+      });
+    }
+    assert.deepEqual(reasons, Array(4).fill("DETACHED_ENTITY"));
+    assert.deepEqual(await stored("SELECT count(*) FROM stock WHERE shop = 2"), ["0"]);
+    await claimed(request.fork(), async (em) => pay(await em.findOneOrFail(Line, 2))(em));
+    assert.deepEqual(await stored("SELECT sum(cents), (SELECT count(*) FROM stock WHERE shop = 2) FROM line"), ["40 1"]);
+  });
+}
+
+program("concurrent flushes of a request all fail after a refusal", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  await assert.rejects(claimed(request, () => CHANGES.state(purchase)), refusalOf("state"));
+  const [first, second] = [request.flush(), request.flush()].map((flush) => flush.catch((error) => error.reason));
+  assert.equal(await first, "DETACHED_ENTITY");
+  assert.equal(await Promise.race([second, setImmediate("no answer")]), "DETACHED_ENTITY");
+});
 
 program("refresh() of the refused entity does not let the request save the rest of the work", async (request) => {
   const [first, second] = await request.findAll(Line, { orderBy: { id: "asc" } });
