@@ -226,8 +226,11 @@ class Restarts(Operator):
         us.terminate(waiting), us.start(waiting)
         wait_for(lambda: f"node {waiting} would grant nothing" in us.tool("status", check=False).stdout, "the wait")
         for _ in range(4):
-            us.tool("transfer-leader")
+            before = us.leader()
+            us.tool("transfer-leader")  # only starts the transfer
+            wait_for(lambda: us.leader() != before, "the transfer")
             self.assertNotEqual(us.leader(), waiting)
+            token(us, "us/job")  # a leader refuses a transfer until it has committed an entry
         us.terminate(us.leader())
         token(us, "us/job")
 
