@@ -13,30 +13,25 @@ const { FenceError } = require("./fence-stores");
  */
 const detachedFrom = new WeakMap();
 /**
- * The copy of an entity that the last claimed transaction has loaded. At the commit, MikroORM gives the copy's values to
- * the request's entity, and forgets the copy. But the transaction may have returned it to the application.
+ * The copy of an entity that the last claimed transaction has loaded. It keeps its own collections (see shareState).
  * @type {WeakMap<object, any>}
  */
 const copyOf = new WeakMap();
-/**
- * The entities whose change has made a transaction fail. MikroORM keeps changes at a rollback, so a cascade from any
- * manager would save them without the claim, and without the rest of their transaction.
- * @type {WeakSet<object>}
- */
-const refused = new WeakSet();
+/** The request's entity for each copy that shares its state. @type {WeakMap<object, any>} */
+const entityOf = new WeakMap();
 
 /** There is only one subscriber, because MikroORM cannot remove any, and ignores one that it already has. */
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any }} */ { em }) {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
-    for (const copy of copiesIn(em)) if (changesOf(em, copy).length > 0) em.persist(copy);
+    for (const copy of copiesIn(em)) if (changedCollections(copy).length > 0) em.persist(copy);
   },
-  // Only now does the unit of work have the entities that a cascade reaches.
-  onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
-    const changed = uow.getChangeSets().map((/** @type {{ entity: any }} */ { entity }) => entity);
-    const entity = [...entitiesOf(em), ...copiesIn(em), ...changed].find((candidate) => refused.has(candidate));
-    if (entity) throw rolledBackFor(entity);
+  // A manager may reach only the copy, through persist() or a cascade. It must then save the entity's change.
+  onFlush(/** @type {{ uow: any }} */ { uow }) {
+    const reached = new Set(uow.getPersistStack());
+    for (const entity of new Set([...reached].flatMap((copy) => entityOf.get(copy) ?? [])))
+      if (!reached.has(entity)) uow.computeChangeSet(entity);
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
   // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
@@ -45,14 +40,33 @@ const SUBSCRIBER = {
   },
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
     for (const entity of detachedFrom.get(em)?.recent ?? []) {
-      const copy = em.getUnitOfWork(false).getIdentityMap().getByEntity(entity), request = entity.__helper.__em;
-      if (copy?.__helper.__em !== em || !request || request === em) continue;
-      copyOf.set(entity, copy);
+      const copy = managedBy(em, entity), request = entity.__helper.__em;
+      if (copy?.__helper.__em !== em || !request || request === em || managedBy(request, entity) !== entity) continue;
+      shareState(copy, entity, em.getComparator());
       copy.__helper.__em = request; // MikroORM does this for the entities that it keeps. Orphan removal depends on it.
       request.getEventManager().registerSubscriber(SUBSCRIBER);
     }
   },
 };
+
+/**
+ * At the commit, MikroORM gives the copy's values to the request's entity, and forgets the copy. But the transaction may have
+ * returned the copy to the application. So the copy becomes a view of that entity, and a change of either is saved once.
+ * @param {any} copy @param {any} entity @param {any} comparator
+ */
+function shareState(copy, entity, comparator) {
+  for (const { name } of entity.__helper.__meta.hydrateProps) if (!entity[name]?.getItems) forward(copy, entity, name);
+  forward(copy.__helper, entity.__helper, "__data");
+  // The copy always matches its snapshot, so only the entity causes an UPDATE.
+  Object.defineProperty(copy.__helper, "__originalEntityData", { get: () => comparator.prepareEntity(copy), set() {}, configurable: true });
+  copyOf.set(entity, copy);
+  entityOf.set(copy, entity);
+}
+
+/** @param {any} view @param {any} target @param {string} name */
+function forward(view, target, name) {
+  Object.defineProperty(view, name, { get: () => target[name], set: (value) => { target[name] = value; }, configurable: true });
+}
 
 /**
  * Returns the transaction of the EntityManager. It refuses unflushed changes, which clear() would drop.
@@ -101,16 +115,43 @@ function detachEntities(given) {
 
 /** @param {any} manager @param {(manager: any, entity: any) => string[]} findChanges */
 function refuseChanges(manager, findChanges) {
-  const detached = detachedEntitiesOf(manager), culprit = detached.find((entity) => findChanges(manager, entity).length > 0);
+  const detached = withRelated(detachedEntitiesOf(manager), manager);
+  const culprit = detached.find((entity) => findChanges(manager, entity).length > 0);
   if (!culprit) return;
+  const [property] = findChanges(manager, culprit);
   for (const entity of detached.filter((entity) => changesOf(manager, entity).length > 0)) {
-    refused.add(entity);
+    forbidSaving(entity);
     if (entity.__helper.__em) closeRequest(entity.__helper.__em, entity);
   }
   throw new FenceError(`${nameOf(culprit)} was loaded before a claim, which has detached it, so the change of ` +
-    `'${findChanges(manager, culprit)[0]}' cannot be saved: load the entity again after the claim, and change that copy. ` +
+    `'${property}' cannot be saved: load the entity again after the claim, and change that copy. ` +
     "Let this request fail, because its entities hold half of the work",
   { reason: "DETACHED_ENTITY" });
+}
+
+/**
+ * Adds the entities that the application has loaded through a relation of these. MikroORM gives them to the owner's manager.
+ * @param {any[]} entities @param {any} manager
+ */
+function withRelated(entities, manager) {
+  const found = new Set(entities);
+  for (const owner of found) {
+    const { __em: request, __meta: meta } = owner.__helper;
+    for (const { name } of request === manager ? [] : meta.relations) {
+      const related = owner[name]?.getItems?.(false) ?? [owner[name]?.unwrap?.() ?? owner[name]];
+      for (const entity of related) if (request && entity?.__helper?.__em === request) found.add(entity);
+    }
+  }
+  return [...found];
+}
+
+/**
+ * MikroORM keeps an entity's changes at a rollback. An outer transaction, or a cascade from any manager, would then save them
+ * without the claim, and without the rest of their transaction. Each such flush reads the entity's snapshot.
+ * @param {any} entity
+ */
+function forbidSaving(entity) {
+  Object.defineProperty(entity.__helper, "__originalEntityData", { get() { throw rolledBackFor(entity); }, set() {} });
 }
 
 /**
@@ -121,7 +162,6 @@ function refuseChanges(manager, findChanges) {
  */
 function closeRequest(request, entity) {
   const { fork } = Object.getPrototypeOf(request);
-  request.getEventManager().registerSubscriber(SUBSCRIBER);
   request.getUnitOfWork(false).commit = () => Promise.reject(rolledBackFor(entity));
   request.fork = (/** @type {{ clear?: boolean }} */ options = {}) => {
     if (options.clear === false) throw rolledBackFor(entity); // This is how transactional() forks.
@@ -156,15 +196,24 @@ function changedProperties(manager, entity) {
 
 /** Returns the names of the changed properties and collections. @param {any} manager @param {any} entity */
 function changesOf(manager, entity) {
+  return [...changedProperties(manager, entity), ...changedCollections(entity)];
+}
+
+/** @param {any} entity */
+function changedCollections(entity) {
   /** @type {{ name: string }[]} */
   const relations = entity.__helper.__managed ? entity.__helper.__meta.relations : [];
-  const collections = relations.map(({ name }) => name).filter((name) => entity[name]?.getItems && entity[name].isDirty());
-  return [...changedProperties(manager, entity), ...collections];
+  return relations.map(({ name }) => name).filter((name) => entity[name]?.getItems && entity[name].isDirty());
 }
 
 /** @param {any} manager @returns {any[]} */
 function entitiesOf(manager) {
   return manager.getUnitOfWork().getIdentityMap().values();
+}
+
+/** Returns the manager's object for the entity's row, if it has one. @param {any} manager @param {any} entity */
+function managedBy(manager, entity) {
+  return manager.getUnitOfWork(false).getIdentityMap().getByEntity(entity);
 }
 
 /** @param {any} manager */

@@ -198,7 +198,7 @@ program("concurrent flushes of a request all fail after a refusal", async (reque
 program("refresh() of the refused entity does not let the request save the rest of the work", async (request) => {
   const [first, second] = await request.findAll(Line, { orderBy: { id: "asc" } });
   await assert.rejects(claimed(request, () => { first.cents = second.cents = 0; }), refusalOf("cents"));
-  await request.refresh(first);
+  await assert.rejects(request.refresh(first), ROLLED_BACK);
   await assert.rejects(request.flush(), ROLLED_BACK);
   assert.deepEqual(await stored("SELECT cents FROM line ORDER BY id"), ["10", "20"]);
 });
@@ -214,8 +214,63 @@ program("a second claim still refuses a change from before the first, even if th
   await assert.rejects(claimed(request, async (em) => {
     await claim(em, LOCK);
     purchase.state = "paid";
-    await em.flush().catch(() => {});
-  }), refusalOf("state"));
+    await assert.rejects(em.flush(), refusalOf("state"));
+  }), ROLLED_BACK);
+});
+
+program("an entity and its returned copy have one state, which is saved once", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
+  purchase.details.b = 2;
+  purchase.details = { ...purchase.details, c: 3 };
+  copy.account.balance -= 1;
+  (await request.findOneOrFail(Account, 1n)).balance -= 2;
+  copy.note = "sending";
+  queries = [];
+  await request.flush();
+  for (const table of ["purchase", "account"]) assert.equal(queries.filter((line) => line.includes(`update "${table}"`)).length, 1);
+  assert.deepEqual(queries.filter((line) => / in \(/.test(line)), []); // A batch would update both objects in one statement.
+  purchase.note = "secret";
+  await request.flush();
+  assert.deepEqual(await stored("SELECT details::text, note, balance FROM purchase JOIN account ON account.id = account_id"),
+    ['{"a": 1, "b": 2, "c": 3} secret 97']);
+});
+
+for (const [name, save] of Object.entries({
+  "persist()": (em, purchase) => em.persist(purchase),
+  "a cascade": (em, purchase) => em.create(Line, { id: 3, cents: 0, purchase }),
+})) {
+  program(`${name} in another manager saves a change of a returned copy`, async (request) => {
+    await request.findOneOrFail(Purchase, 1);
+    const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1)), other = request.fork();
+    copy.state = "paid";
+    save(other, copy);
+    await other.flush();
+    assert.deepEqual(await stored("SELECT state FROM purchase"), ["paid"]);
+  });
+}
+
+program("an outer transaction saves a change of a copy that a savepoint has returned", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  await request.transactional(async (outer) => {
+    (await claimed(outer, (em) => em.findOneOrFail(Purchase, 1))).state = "paid";
+  });
+  assert.deepEqual(await stored("SELECT state FROM purchase"), ["paid"]);
+});
+
+program("an outer transaction does not save a change that a savepoint has refused", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  await assert.rejects(request.fork({ clear: false, freshEventManager: true }).transactional(async (outer) => {
+    await assert.rejects(claimed(outer, () => CHANGES.state(purchase)), refusalOf("state"));
+  }), ROLLED_BACK);
+  assert.deepEqual(await stored("SELECT state FROM purchase"), ["open"]);
+});
+
+program("a change of an item that an earlier collection loads after the claim is saved or refused", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  const changing = claimed(request, async () => { for (const line of await purchase.lines.loadItems()) line.cents = 0; });
+  await (request === orm.em ? changing : assert.rejects(changing, refusalOf("cents")));
+  assert.deepEqual(await stored("SELECT sum(cents) FROM line"), [request === orm.em ? "0" : "30"]);
 });
 
 program("the next claimed transaction refuses a change of a returned copy", async (request) => {
