@@ -16,8 +16,8 @@ static void ann_has_just_acquired(void)
         after(1);
 }
 
-/* The leader is killed while the release waits for an entry. */
-static void the_leader_dies_after_its_promise(void)
+/* Afterwards the release still waits for an entry. */
+static void anns_release_returns(void)
 {
     uint64_t n_returned = promises()->returned;
 
@@ -25,6 +25,11 @@ static void the_leader_dies_after_its_promise(void)
     for (unsigned i = 0; i < 100 && promises()->returned == n_returned; i++)
         timeline_run(region->time, region->time->now_us + 50);
     assert_int_equal(promises()->returned, n_returned + 1);
+}
+
+static void the_leader_dies_after_its_promise(void)
+{
+    anns_release_returns();
     replica_crash(leader(), false);
 }
 
@@ -49,6 +54,28 @@ static void the_gateway_repeats_the_release_of_a_client_that_has_exited(void)
     asks(BOB, 0);
     after(2000);
     assert_true(holds(BOB));
+    the_end();
+}
+
+/* G15. A firewall closes the connections, so the others elect a leader at once. */
+static void a_holder_leaves_a_gateway_that_is_cut_off_with_the_leader(void)
+{
+    struct replica *first;
+
+    ann_has_just_acquired();
+    anns_release_returns();
+    first = leader();
+    cut_off(first);
+    for (struct replica *r = &region->replicas[1]; r <= &region->replicas[3]; r++) {
+        if (r == first)
+            continue;
+        region_cut(region, &r->process, &app_gateway(&region->apps[ANN])->process, true);
+        replica_close(r, first->id);
+        replica_close(first, r->id);
+    }
+    after(3000);
+    assert_int_equal(promises()->inherited, 1);
+    assert_int_equal(promises()->lapsed, 0);
     the_end();
 }
 
@@ -85,6 +112,7 @@ static void nothing_is_promised_while_a_voter_is_down(void)
 const struct exhibit museum_promises[] = {
     EXHIBIT(a_try_at_the_next_leader_waits_for_the_holders_release, PROMISE_WITHOUT_GRACE),
     EXHIBIT(the_gateway_repeats_the_release_of_a_client_that_has_exited, PROMISE_ENDS_WITH_STREAM),
+    EXHIBIT(a_holder_leaves_a_gateway_that_is_cut_off_with_the_leader, PROMISE_NEVER_OVERDUE),
     EXHIBIT(a_promise_lapses_if_leader_gateway_and_holder_all_die, NONE),
     EXHIBIT(nothing_is_promised_while_a_voter_is_down, PROMISE_DESPITE_OLD_VOTER),
     {0},

@@ -95,7 +95,8 @@ static void end_grace(void *ctx, uint64_t term, const void *, size_t)
     struct replica *r = ctx;
     struct truth *cluster = r->truth;
 
-    if (!replica_is_up(r) || !r->leads || r->term != term || cluster->last_term != term)
+    if (!replica_is_up(r) || !r->leads || r->term != term || cluster->last_term != term ||
+        cluster->time->now_us < r->grace_ends_us)
         return;
     for (struct promise *p = cluster->promises; p != cluster->promises + PROMISES_MAX; p++) {
         if (!p->is_open || p->kept_term == term || p->has_lapsed)
@@ -109,11 +110,11 @@ static void end_grace(void *ctx, uint64_t term, const void *, size_t)
     }
 }
 
+/* It replaces a grace period that has not ended. */
 static void begin_grace(struct replica *r)
 {
-    timeline_at(r->process.time,
-                process_when_us(&r->process, process_now_ms(&r->process) + GRACE_MS), end_grace, r,
-                r->term, nullptr, 0);
+    r->grace_ends_us = process_when_us(&r->process, process_now_ms(&r->process) + GRACE_MS);
+    timeline_at(r->process.time, r->grace_ends_us, end_grace, r, r->term, nullptr, 0);
 }
 
 void promises_dropped(struct replica *r, fl_token token)
@@ -145,7 +146,7 @@ static void contradict(struct truth *cluster, struct promise *promise, const cha
 
     if (!promise->has_lapsed)
         timeline_fail(cluster->time,
-                      "N14, N15: %s meets token %llu, %llu ms after its release has returned", what,
+                      "L21: %s meets token %llu, %llu ms after its release has returned", what,
                       (ull)promise->token, after_ms);
     if (promise->is_contradicted)
         return;

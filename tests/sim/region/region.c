@@ -229,7 +229,7 @@ static void on_rival(void *ctx, uint64_t, const void *data, size_t)
         app_rival(&g->apps[between(g->time, 0, g->options.apps - 1)], lock->name, lock->mode);
 }
 
-/* N14, N15: as if the holder had told a rival that it is done. */
+/* L21: as if the holder had told a rival that it is done. */
 static void on_released(void *ctx, const struct fl_client_request *request)
 {
     struct region *g = ctx;

@@ -192,6 +192,7 @@ struct replica {
         bool is_promised;
     } releases[REPLICA_RELEASES]; /* the latest releases from streams */
     unsigned n_releases;
+    uint64_t grace_ends_us; /* for promised releases (promises.c) */
     struct replica_counts counts;
 };
 
