@@ -1,5 +1,5 @@
-/* Checks promised releases (L21, N14, N15): after a release has returned, nobody who asks later is told
- * that its hold still exists, and the hold ends by that release.
+/* Checks promised releases (L21, N14, N15): after a release has returned, nobody who asks later is
+ * told that its hold still exists, and the hold ends by that release.
  *
  * There is one excuse. A promise has *lapsed* if its leader has failed or refused the batch, and a
  * leader has then led for a whole grace period without getting the release. */
