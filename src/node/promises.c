@@ -80,7 +80,7 @@ void fl_node__promises_heard(struct fl_node *node, struct live_session *live)
 {
     struct promises *promises = &node->promises;
 
-    live->has_refused_release = live->has_queued_rival = false;
+    live->has_refused_release = false;
     fl_list_remove(&live->in_unheard);
     fl_list_move_all(&promises->to_check, &live->deferred);
     if (fl_list_is_empty(&promises->unheard))
@@ -145,6 +145,8 @@ void fl_node__promise(struct fl_node *node, struct pending *p, const struct fl_r
     p->batch->has_inherited_release |= is_unheard(live);
     if (!is_accepted || !may_promise(node) || !will_succeed(node, live, release))
         return;
+    if (fl_machine_hands_over(node->machine, release))
+        return; /* a wait could time out before the commit */
     reply = fl_node__reply_to(node, p, FL_ANS_QUEUED);
     fl_node__send_reply(node, p->link, &reply);
     p->is_promised = true;
@@ -203,34 +205,20 @@ static void scan_session(struct scan *scan, struct fl_session_id id)
         scan->serial = live->release_serial;
 }
 
-/* A reader is refused only if it would have to queue, and the refusal then names the holder. */
-static bool has_waiters(const struct fl_node *node, const struct live_session *holder,
-                        struct fl_str name)
-{
-    struct fl_name_info info;
-
-    fl_machine_describe(node->machine, name, &info);
-    return holder->has_queued_rival || info.waiters != 0;
-}
-
-/* A long wait outlasts the grace period in the lock's queue, and a session's releases precede its
- * own acquires. A counted lock can also refuse a request for its mode or limit. */
+/* A long wait is deferred too, so that it passes no earlier request. A session's own acquires
+ * follow its releases. A reader is refused only behind a queue, and the refusal then names the
+ * holder. */
 static bool may_refuse(const struct scan *scan, const struct fl_request_info *holder)
 {
-    struct fl_node *node = scan->node;
-    struct live_session *live = fl_node__live_session(node, holder->session);
-    uint32_t wait_ms = scan->request->acquire.wait_ms;
-    bool is_own = fl_session_id_equal(holder->session, scan->request->session);
-    bool is_shared = holder->mode == FL_MODE_SHARED && scan->mode == FL_MODE_SHARED;
+    const struct live_session *live = fl_node__live_session(scan->node, holder->session);
+    struct fl_name_info info;
 
-    if (live == nullptr || !is_unheard(live))
+    if (live == nullptr || fl_session_id_equal(holder->session, scan->request->session))
         return false;
-    if (!is_own && (holder->mode == FL_MODE_COUNTED || scan->mode == FL_MODE_COUNTED))
+    if (holder->mode != FL_MODE_SHARED || scan->mode != FL_MODE_SHARED)
         return true;
-    if (!is_own && node->now_ms + wait_ms <= node->promises.grace_until_ms)
-        return !is_shared || has_waiters(node, live, holder->name);
-    live->has_queued_rival |= !is_shared && wait_ms != 0;
-    return false;
+    fl_machine_describe(scan->node->machine, holder->name, &info);
+    return info.waiters != 0 || !fl_list_is_empty(&live->deferred);
 }
 
 static void scan_holder(void *ctx, const struct fl_request_info *holder)

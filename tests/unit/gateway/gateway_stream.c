@@ -977,14 +977,22 @@ TEST_WITH(a_promised_release_outlasts_its_stream, struct rig *rig)
     rig_reply(rig, rig_last(rig, FL_REQ_RELEASE), (struct fl_reply){.index = 9});
 }
 
-TEST_WITH(a_new_leader_gets_a_streams_releases_before_the_report, struct rig *rig)
+/* Without that heartbeat, the client may have left this stream, and made promises on another. */
+TEST_WITH(a_new_leader_gets_the_report_after_the_releases_and_a_heartbeat, struct rig *rig)
 {
-    promise_release(rig, opened(rig, NULL));
+    struct fl_rpc_call *call = opened(rig, NULL);
+
+    promise_release(rig, call);
     rig_forget_requests(rig);
     rig_push_leader(rig, 0, 3, 6);
     assert_int_equal(rig->requests[0].request.type, FL_REQ_RELEASE);
+    rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION),
+              (struct fl_reply){.session.id = SESSION_ID, .session.ttl_ms = 10000});
+    assert_true(hear(call, HEARS(OPENED))->opened->wants_heartbeat);
+    assert_int_equal(rig->n_repeated, 0);
+    say_heartbeat(call, 1);
     assert_int_equal(rig->n_repeated, 1);
-    assert_int_equal(rig->repeated_after, 1);
+    assert_int_equal(rig->repeated_after, 2);
 }
 
 TEST_WITH(a_resumed_session_is_reported_only_after_its_first_heartbeat, struct rig *rig)

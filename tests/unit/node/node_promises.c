@@ -236,6 +236,14 @@ TEST_WITH(the_close_of_another_session_prevents_no_promise, struct rig *rig)
     assert_true(is_promised(rig, release(rig)));
 }
 
+/* After a fault, the wait could time out although the release had returned in time. */
+TEST_WITH(the_release_of_a_name_with_waiters_is_not_promised, struct rig *rig)
+{
+    rig_acquire(rig, BOB, 1, "a", 400);
+    rig_live(rig, 10);
+    assert_false(is_promised(rig, release(rig)));
+}
+
 TEST_WITH(a_set_is_promised_as_a_whole, struct rig *rig)
 {
     struct fl_buf also = FL_BUF_INIT;
@@ -448,31 +456,45 @@ TEST_WITH(a_request_that_precedes_the_leaders_first_commit_waits_too, struct rig
     expect_deferred(rig, read);
 }
 
-TEST_WITH(a_long_wait_joins_the_queue_at_once, struct rig *rig)
+static uint64_t wait_as_newest(struct rig *rig, uint64_t session, uint32_t wait_ms)
 {
-    uint64_t last;
+    struct fl_request request = try_of(rig, session, "a", FL_MODE_EXCLUSIVE);
 
-    change_leader(rig);
-    last = rig->last;
-    rig_acquire(rig, BOB, 1, "a", 900);
-    rig_acquire(rig, CAROL, 1, "a", 5000);
-    rig_live(rig, 50);
-    assert_int_equal(rig_count(rig, FL_CMD_ACQUIRE, last), 1);
+    request.acquire.wait_ms = wait_ms;
+    request.acquire.terms.newest_only = true;
+    return rig_ask(rig, 2, request);
 }
 
-TEST_WITH(an_inherited_reader_delays_a_writer_but_no_reader, struct rig *rig)
+/* The newer one comes during the grace period, or in the turn in which the holder is heard. */
+TEST_WITH(deferred_waits_keep_their_order, struct rig *rig)
+{
+    for (unsigned is_heard_first = 0; is_heard_first < 2; is_heard_first++) {
+        uint64_t older, newer;
+
+        change_leader(rig);
+        older = wait_as_newest(rig, BOB, 800);
+        if (is_heard_first)
+            rig_hear(rig, ALICE);
+        newer = wait_as_newest(rig, CAROL, 5000);
+        rig_hear(rig, ALICE);
+        rig_live(rig, 50);
+        assert_true(rig_has_reply(rig, older, FL_ANS_SUPERSEDED));
+        assert_null(rig_reply(rig, newer));
+    }
+}
+
+TEST_WITH(an_inherited_reader_delays_a_writer_but_no_earlier_reader, struct rig *rig)
 {
     uint64_t reader;
 
     alice_takes(rig, try_of(rig, ALICE, "s", FL_MODE_SHARED));
     change_leader(rig);
-    expect_deferred(rig, rig_ask(rig, 2, try_of(rig, CAROL, "s", FL_MODE_EXCLUSIVE)));
     reader = bob_tries(rig, "s", FL_MODE_SHARED);
-    rig_settle(rig);
+    expect_deferred(rig, rig_ask(rig, 2, try_of(rig, CAROL, "s", FL_MODE_EXCLUSIVE)));
     assert_true(rig_has_reply(rig, reader, FL_ANS_GRANTED));
 }
 
-/* The refusal would name Alice as the holder. The writer's wait is first in a batch, then in the
+/* The refusal would name Alice as the holder. The writer's wait is first deferred, and then in the
  * state that the next leader inherits. */
 TEST_WITH(a_reader_behind_a_queued_writer_waits_for_an_inherited_reader, struct rig *rig)
 {
@@ -480,6 +502,8 @@ TEST_WITH(a_reader_behind_a_queued_writer_waits_for_an_inherited_reader, struct 
     change_leader(rig);
     rig_acquire(rig, CAROL, 1, "s", 5000);
     expect_deferred(rig, bob_tries(rig, "s", FL_MODE_SHARED));
+    rig_hear(rig, ALICE);
+    rig_live(rig, 50);
     change_leader(rig);
     expect_deferred(rig, bob_tries(rig, "s", FL_MODE_SHARED));
 }

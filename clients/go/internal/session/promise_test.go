@@ -111,6 +111,28 @@ func TestAPromisedReleaseIsRepeatedBeforeTheFirstHeartbeatUntilItsCommit(t *test
 	s.at(800, offering(page("", "")), "Heartbeat Acquire")
 }
 
+func TestANewLeaderGetsTheHeartbeatThatItWants(t *testing.T) {
+	s, r := newPromise(t)
+	list := page("", "", r)
+	list.Opened.WantsHeartbeat = true
+	s.at(700, list, "Heartbeat")
+	s.at(700, list, "")
+	s.at(710, response{Ack: &wire.Heartbeat{Seq: 1}}, "Heartbeat")
+	s.at(720, response{Ack: &wire.Heartbeat{Seq: 2}}, "")
+}
+
+func TestAnOpenPromiseCanExplainAFullQuotaButNoRateLimit(t *testing.T) {
+	for _, reason := range []string{"RATE_LIMITED", "OVER_QUOTA"} {
+		s, _ := newPromise(t)
+		r := &Request{Owner: s}
+		s.at(600, func() { s.Acquire(r) }, "Acquire")
+		s.at(600, response{Error: &wire.Status{RequestID: r.Wanted.RequestID, Code: 8, Reason: reason}}, "ended:"+reason)
+		if r.HasOvertaken != (reason == "OVER_QUOTA") {
+			t.Fatal(reason, r.HasOvertaken)
+		}
+	}
+}
+
 func TestAnOpenPromiseLeavesASilentGateway(t *testing.T) {
 	s, _ := newPromise(t)
 	s.hangs = true

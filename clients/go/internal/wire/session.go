@@ -165,6 +165,7 @@ type Opened struct {
 	NextPage  string        `pb:"6"`
 
 	PromisesReleases bool `pb:"7"` // whether a release on this stream may set AcceptsPromise
+	WantsHeartbeat   bool `pb:"8"` // a new leader waits for proof that the client still uses this stream
 }
 
 // KnownHold identifies a held lock in the lists that are exchanged when a session is resumed.
