@@ -1,6 +1,6 @@
 /* A survey serves a call that must ask all nodes. It sends one request on each link, and combines
- * the replies. For Status it adds the verdict on the cluster's health, and for ListLosses it merges
- * the nodes' records. */
+ * the replies. For Status it adds the verdict on the cluster's health, and for ListRecord and
+ * ListLosses it merges the nodes' records. */
 #ifndef FL_GATEWAY_SURVEY_H
 #define FL_GATEWAY_SURVEY_H
 

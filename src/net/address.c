@@ -80,6 +80,9 @@ const char *fl_address_format(const struct sockaddr *addr, char *out, size_t siz
 
     if (addr->sa_family == AF_INET && inet_ntop(AF_INET, &v4->sin_addr, host, sizeof host) != NULL)
         snprintf(out, size, "%s:%u", host, ntohs(v4->sin_port));
+    else if (addr->sa_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr) &&
+             inet_ntop(AF_INET, &v6->sin6_addr.s6_addr[12], host, sizeof host) != NULL)
+        snprintf(out, size, "%s:%u", host, ntohs(v6->sin6_port));
     else if (addr->sa_family == AF_INET6 &&
              inet_ntop(AF_INET6, &v6->sin6_addr, host, sizeof host) != NULL)
         snprintf(out, size, "[%s]:%u", host, ntohs(v6->sin6_port));

@@ -102,6 +102,12 @@ char *fl_call_cluster_id(struct fl_arena *arena, uint64_t instance);
 /* The first name of the request on which its caller lacks the right; empty: none. */
 struct fl_str fl_call_denied_name(const struct fl_rules *rules, const struct fl_request *request,
                                   enum fl_right right);
+/* Returns the query of the record that answers a ListLosses. It borrows the strings. */
+Fencelock__V1__ListRecordRequest
+fl_call_record_of_losses(const Fencelock__V1__ListLossesRequest *q);
+/* Whether `reader` may learn the address and the secret's ID of a client with the identity `owner`.
+ */
+bool fl_call_shows_origin(const struct fl_rules *rules, struct fl_str reader, struct fl_str owner);
 /* Whether the rules allow the call. Does not check the session's owner. */
 bool fl_call_is_allowed(const struct fl_rules *rules, const struct fl_request *request);
 

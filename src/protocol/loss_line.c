@@ -2,11 +2,21 @@
 
 #include "base/alloc.h"
 #include "base/hash.h"
-#include "core/types.h"
+#include "core/machine.h"
 
 const char *const fl_loss_cause_names[FL_LOSS_CAUSES] = {
     "unknown", "outage", "silent", "gave_up", "no_progress", "force_release", "session_end"};
-static const char *const kind_names[] = {"begin", "lost", "end", "omitted", "expiring"};
+const char *const fl_record_outcome_names[FL_RECORD_OUTCOMES] = {"lost", "released", "leased",
+                                                                 "refused", "wait_failed"};
+static const char *const kind_names[] = {"begin",   "lost", "end",      "row",     "counts",
+                                         "rewrite", "span", "expiring", "missing", "source"};
+
+/* A lock's value may contain the separators. Two bytes that UTF-8 never uses stand for them. */
+#define VALUE_TAB     '\xfe'
+#define VALUE_NEWLINE '\xff'
+/* The longest ID of a secret, and the longest host. */
+#define SECRET_ID_LEN 8
+#define HOST_LEN_MAX  79
 
 static uint32_t checksum_of(uint64_t instance, const void *fields, size_t len)
 {
@@ -39,13 +49,25 @@ static void put_text(struct fl_buf *out, struct fl_str text)
     fl_buf_commit(out, text.len + 1);
 }
 
-static void put_loss(struct fl_buf *out, const struct fl_loss_line *line)
+static void put_value(struct fl_buf *out, struct fl_str value)
 {
-    put_number(out, line->place.sub);
-    put_text(out, line->name);
+    for (size_t i = 0; i < value.len; i++) {
+        char c = value.data[i];
+
+        fl_buf_put_u8(out, (uint8_t)(c == '\t' ? VALUE_TAB : c == '\n' ? VALUE_NEWLINE : c));
+    }
+    fl_buf_put_u8(out, '\t');
+}
+
+static void put_holder(struct fl_buf *out, const struct fl_loss_line *line)
+{
     put_number(out, line->token);
     put_text(out, line->client);
     put_text(out, line->identity);
+}
+
+static void put_evidence(struct fl_buf *out, const struct fl_loss_line *line)
+{
     put_text(out, fl_str_from(fl_loss_cause_names[line->cause]));
     put_text(out, line->by);
     put_text(out, line->reason);
@@ -54,7 +76,74 @@ static void put_loss(struct fl_buf *out, const struct fl_loss_line *line)
     put_number(out, line->stall_ms);
     put_number(out, line->voters);
     put_number(out, line->is_after_restart);
-    put_number(out, line->is_from_leader);
+}
+
+void fl_loss_line_put_details(struct fl_buf *out, const struct fl_loss_line *row)
+{
+    put_number(out, row->outcome);
+    put_holder(out, row);
+    put_text(out, row->address);
+    put_text(out, row->secret);
+    put_number(out, row->for_ms);
+    put_number(out, row->end);
+    put_number(out, row->mode);
+    put_number(out, row->is_from_leader + 2u * row->may_be_longer);
+    put_value(out, row->value);
+    if (row->outcome == FL_RECORD_LOST) {
+        put_evidence(out, row);
+    } else if (row->outcome == FL_RECORD_RELEASED) {
+        put_text(out, row->by);
+        put_text(out, row->reason);
+    } else {
+        put_text(out, row->holder);
+    }
+}
+
+static void put_counts(struct fl_buf *out, const struct fl_record_counts *counts)
+{
+    put_number(out, counts->missing_ms);
+    put_number(out, counts->unsorted_missing_ms);
+    put_number(out, counts->flood_ms);
+    put_number(out, counts->events);
+    put_number(out, counts->first_ms);
+    put_number(out, counts->last_ms);
+    put_number(out, counts->hour);
+    put_number(out, counts->in_hour);
+    put_number(out, counts->in_last_hour);
+}
+
+static void put_path(struct fl_buf *out, const struct fl_record_path *path)
+{
+    put_number(out, path->n);
+    for (size_t i = 0; i < path->n; i++)
+        put_number(out, path->keys[i]);
+}
+
+static bool has_row(enum fl_loss_line_kind kind)
+{
+    return kind == FL_LOSS_LINE_ROW || kind == FL_LOSS_LINE_SOURCE;
+}
+
+static void put_fields(struct fl_buf *out, const struct fl_loss_line *line)
+{
+    if (line->kind == FL_LOSS_LINE_LOST || has_row(line->kind)) {
+        put_number(out, line->place.sub);
+        put_text(out, line->name);
+    }
+    if (line->kind == FL_LOSS_LINE_LOST) {
+        put_holder(out, line);
+        put_evidence(out, line);
+        put_number(out, line->is_from_leader);
+    } else if (line->kind == FL_LOSS_LINE_SPAN) {
+        put_number(out, line->place.sub);
+        put_number(out, line->token);
+    }
+    if (has_row(line->kind))
+        fl_loss_line_put_details(out, line);
+    if (line->kind == FL_LOSS_LINE_COUNTS || line->kind == FL_LOSS_LINE_SOURCE)
+        put_counts(out, &line->counts);
+    if (line->kind == FL_LOSS_LINE_COUNTS || line->kind == FL_LOSS_LINE_ROW)
+        put_path(out, &line->path);
 }
 
 void fl_loss_line_put(struct fl_buf *out, uint64_t instance, struct fl_loss_line *line)
@@ -64,8 +153,7 @@ void fl_loss_line_put(struct fl_buf *out, uint64_t instance, struct fl_loss_line
     put_text(out, fl_str_from(kind_names[line->kind]));
     put_number(out, line->at_unix_ms);
     put_number(out, line->place.index);
-    if (line->kind == FL_LOSS_LINE_LOST)
-        put_loss(out, line);
+    put_fields(out, line);
     put_number(out, line->previous);
     line->checksum = checksum_of(instance, out->data + start, out->len - start);
     put_number(out, line->checksum);
@@ -119,22 +207,111 @@ static unsigned take_choice(struct fields *fields, const char *const *names, siz
     return 0;
 }
 
-static void take_loss(struct fields *fields, struct fl_loss_line *line)
+static void take_holder(struct fields *fields, struct fl_loss_line *line)
 {
-    line->place.sub = take_number(fields, UINT32_MAX);
-    line->name = take_text(fields, FL_NAME_MAX);
     line->token = take_number(fields, FL_TOKEN_MAX);
     line->client = take_text(fields, FL_CLIENT_MAX);
     line->identity = take_text(fields, FL_IDENTITY_MAX);
-    line->cause = take_choice(fields, fl_loss_cause_names, FL_LOSS_CAUSES);
+}
+
+static void take_operator(struct fields *fields, struct fl_loss_line *line)
+{
     line->by = take_text(fields, FL_CLIENT_MAX);
     line->reason = take_text(fields, FL_REASON_MAX);
+}
+
+static void take_evidence(struct fields *fields, struct fl_loss_line *line)
+{
+    line->cause = take_choice(fields, fl_loss_cause_names, FL_LOSS_CAUSES);
+    take_operator(fields, line);
     line->ttl_ms = take_number(fields, UINT32_MAX);
     line->outage_ms = take_number(fields, FL_LOSS_PRESENT);
     line->stall_ms = take_number(fields, FL_LOSS_PRESENT);
     line->voters = take_number(fields, UINT32_MAX);
     line->is_after_restart = take_number(fields, 1);
-    line->is_from_leader = take_number(fields, 1);
+}
+
+static void take_details(struct fields *fields, struct fl_loss_line *row)
+{
+    uint64_t flags;
+
+    row->outcome = (enum fl_record_outcome)take_number(fields, FL_RECORD_OUTCOMES - 1);
+    take_holder(fields, row);
+    row->address = take_text(fields, HOST_LEN_MAX);
+    row->secret = take_text(fields, SECRET_ID_LEN);
+    row->for_ms = take_number(fields, FL_LOSS_PRESENT);
+    row->end = (uint8_t)take_number(fields, FL_CAUSE_LAST);
+    row->mode = (uint8_t)take_number(fields, FL_MODE_COUNTED);
+    flags = take_number(fields, 3);
+    row->is_from_leader = flags & 1;
+    row->may_be_longer = flags & 2;
+    row->value = take_until(&fields->rest, '\t');
+    fields->is_damaged |= row->value.len > FL_TERMS_VALUE_MAX;
+    if (row->outcome == FL_RECORD_LOST)
+        take_evidence(fields, row);
+    else if (row->outcome == FL_RECORD_RELEASED)
+        take_operator(fields, row);
+    else
+        row->holder = take_text(fields, FL_CLIENT_MAX);
+}
+
+bool fl_loss_line_parse_details(struct fl_str details, struct fl_loss_line *row)
+{
+    struct fields fields = {.rest = details};
+
+    take_details(&fields, row);
+    return !fields.is_damaged;
+}
+
+char *fl_loss_line_value(struct fl_arena *arena, const struct fl_loss_line *row)
+{
+    char *value = fl_arena_text(arena, row->value);
+
+    for (char *at = value; *at != '\0'; at++)
+        *at = *at == VALUE_TAB ? '\t' : *at == VALUE_NEWLINE ? '\n' : *at;
+    return fl_str_is_utf8(fl_str_from(value)) ? value : (char *)"";
+}
+
+static void take_counts(struct fields *fields, struct fl_record_counts *counts)
+{
+    counts->missing_ms = take_number(fields, FL_LOSS_PRESENT);
+    counts->unsorted_missing_ms = take_number(fields, FL_LOSS_PRESENT);
+    counts->flood_ms = take_number(fields, FL_LOSS_PRESENT);
+    counts->events = take_number(fields, FL_LOSS_PRESENT);
+    counts->first_ms = take_number(fields, FL_LOSS_PRESENT);
+    counts->last_ms = take_number(fields, FL_LOSS_PRESENT);
+    counts->hour = (uint32_t)take_number(fields, UINT32_MAX);
+    counts->in_hour = (uint32_t)take_number(fields, UINT32_MAX);
+    counts->in_last_hour = (uint32_t)take_number(fields, UINT32_MAX);
+}
+
+static void take_path(struct fields *fields, struct fl_record_path *path)
+{
+    path->n = (size_t)take_number(fields, FL_RECORD_DEPTH_MAX);
+    for (size_t i = 0; i < path->n && !fields->is_damaged; i++)
+        path->keys[i] = take_number(fields, UINT64_MAX);
+}
+
+static void take_fields(struct fields *fields, struct fl_loss_line *line)
+{
+    if (line->kind == FL_LOSS_LINE_LOST || has_row(line->kind)) {
+        line->place.sub = take_number(fields, UINT32_MAX);
+        line->name = take_text(fields, FL_NAME_MAX);
+    }
+    if (line->kind == FL_LOSS_LINE_LOST) {
+        take_holder(fields, line);
+        take_evidence(fields, line);
+        line->is_from_leader = take_number(fields, 1);
+    } else if (line->kind == FL_LOSS_LINE_SPAN) {
+        line->place.sub = take_number(fields, FL_LOSS_PRESENT);
+        line->token = take_number(fields, FL_LOSS_PRESENT);
+    }
+    if (has_row(line->kind))
+        take_details(fields, line);
+    if (line->kind == FL_LOSS_LINE_COUNTS || line->kind == FL_LOSS_LINE_SOURCE)
+        take_counts(fields, &line->counts);
+    if (line->kind == FL_LOSS_LINE_COUNTS || line->kind == FL_LOSS_LINE_ROW)
+        take_path(fields, &line->path);
 }
 
 static bool parse_line(struct fl_str text, uint64_t instance, struct fl_loss_line *line)
@@ -147,8 +324,7 @@ static bool parse_line(struct fl_str text, uint64_t instance, struct fl_loss_lin
     *line = (struct fl_loss_line){.kind = kind};
     line->at_unix_ms = take_number(&fields, FL_LOSS_PRESENT);
     line->place.index = take_number(&fields, FL_LOSS_PRESENT);
-    if (kind == FL_LOSS_LINE_LOST)
-        take_loss(&fields, line);
+    take_fields(&fields, line);
     line->previous = (uint32_t)take_number(&fields, UINT32_MAX);
     line->checksum = checksum_of(instance, text.data, text.len - fields.rest.len);
     return take_number(&fields, UINT32_MAX) == line->checksum && !fields.is_damaged;

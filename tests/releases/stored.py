@@ -174,8 +174,11 @@ def show_document(bed, tool=rig.TOOL):
 
 def await_saved_loss(bed, name):
     """Nodes write the file in the background, so a kill could lose the line."""
-    files = [pathlib.Path(data(bed, i), "lost-locks") for i in bed.alive()]
-    rig.wait_for(lambda: all(file.exists() and name in file.read_text() for file in files), f"the saved loss of {name}")
+    def has_saved(i):
+        files = [pathlib.Path(data(bed, i), file) for file in ("record", "lost-locks")]  # the second until 0.13.0
+        return any(file.exists() and name.encode() in file.read_bytes() for file in files)
+
+    rig.wait_for(lambda: all(map(has_saved, bed.alive())), f"the saved loss of {name}")
 
 
 def waiting_lease(part, client):

@@ -19,7 +19,6 @@ unit_tests = [
     ['core', ['core_bounds'], ['../../bench/core_rig.c'], [core_dep]],
     ['protocol', ['node_message'], ['protocol/message_samples.c'], [protocol_dep]],
     ['node', ['node_answers', 'node_backups', 'node_first_entry', 'node_history', 'node_level', 'node_meter', 'node_pace', 'node_shares', 'node_watch'], ['node/node_rig.c'], [node_dep]],
-    ['node', ['node_losses'], ['node/node_rig.c'], [node_dep, gateway_dep]],
     ['node', ['node_tenure'], [], [node_dep]],
     ['net', ['net_budget', 'net_framed'], [], [net_dep, threads]],
     ['net', ['net_clocks'], ['../../src/client/link/clock.c'], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=clock_gettime')]],

@@ -15,7 +15,7 @@ from rig.streams import Stream
 class OneNode(unittest.TestCase):
     def setUp(self):
         self.bed = self.enterContext(Bed(nodes=1, http=True))
-        self.file = pathlib.Path(self.bed.nodes[1].dir, "data", "lost-locks")
+        self.file = pathlib.Path(self.bed.nodes[1].dir, "data", "record")
 
     def call(self, name, /, **fields):
         return call_http(self.bed.http[1], name, **fields)
@@ -126,24 +126,20 @@ class Files(OneNode):
         self.assertEqual(after["losses"][1:], before["losses"])
         self.assertGreater(after["complete_since_unix_ms"], after["losses"][0]["at_unix_ms"])
 
-    def test_a_session_with_very_many_locks_lists_its_first_and_erases_no_other_loss(self) -> None:
+    def test_a_session_with_very_many_locks_lists_all_and_erases_no_other_loss(self) -> None:
         self.lose("earlier")
-        names = [f"mail/{i:04}/{'x' * 150}" for i in range(6000)]
+        names = [f"mail/{i:04}" for i in range(3000)]
         self.lose(*names)
-        wait_for(lambda: metrics(self.bed.http[1])['fencelock_locks_lost_total{cause="session_end"}'] == 6001,
+        wait_for(lambda: metrics(self.bed.http[1])['fencelock_locks_lost_total{cause="session_end"}'] == 3001,
                  "the count of all losses")
         for is_restarted in False, True:
             if is_restarted:
                 self.stop()
                 self.start()
-            self.assertGreater(self.page()["complete_since_unix_ms"], self.page()["losses"][0]["at_unix_ms"])
+            self.page()
             listed = self.bed.json("history", "--lost", "--max", "9999")
-            self.assertEqual([loss["name"] for loss in reversed(listed["losses"])], ["earlier", *names[:2000]])
-            self.assertRegex(self.bed.tool("history", "--lost").stdout,
-                             r"(?s)\nat least 2001 +session_end\n.*\nat least 2001 +worker\n.*20 of at least 2001 "
-                             r".*Only the first 2,000 locks")
-        later = self.bed.json("history", "--lost", "--since", "0")
-        self.assertEqual((later["complete"], later["at_least"], later["omitted"]), (True, False, None))
+            self.assertEqual([loss["name"] for loss in reversed(listed["losses"])], ["earlier", *names])
+            self.assertEqual((listed["at_least"], listed["omitted"]), (False, None))
 
     def test_after_an_outage_the_list_says_that_older_sessions_may_still_expire(self) -> None:
         older = self.hold("older")
@@ -203,29 +199,28 @@ class Damage(OneNode):
     def test_a_node_starts_grants_and_stops_while_its_files_hang(self):
         self.stop()
         with mock.patch.dict(os.environ, LD_PRELOAD="libhung_file.so", LD_LIBRARY_PATH=f"{BUILD}/tests/cluster",
-                             HUNG_FILE="/lost-locks"):
+                             HUNG_FILE="/record"):
             self.start()
-        self.assertIn("lost-locks in time", self.bed.log(1))
         self.lose("L")
         self.bed.tool("run", "L", "--", "true")
+        wait_for(lambda: "record in time" in self.bed.log(1), "the warning")
         self.assertEqual(self.names(), ["L"])
         self.stop()
 
-    def test_a_flood_stays_bounded_and_moves_the_start_of_the_list(self):
+    def test_a_file_that_has_grown_is_rewritten_without_losing_a_row(self):
         self.lose("first")
-        lost_ms = self.page()["losses"][0]["at_unix_ms"]
-        for turn in range(10):
-            self.lose(*(f"{turn}/{i}/{'x' * 400}" for i in range(1000)))
-            self.lose(f"end-of-{turn}")
-            self.await_saved(f"end-of-{turn}")
-        for _ in range(2):
-            self.assertEqual(self.page(prefix="first")["losses"], [])
-            self.assertGreater(self.page()["complete_since_unix_ms"], lost_ms)
-            self.assertEqual(self.bed.json("history", "--lost", "9/")["total"], 1000)
-            self.assertTrue(self.bed.json("history", "--lost")["at_least"])
-            self.stop()
-            self.assertLessEqual(sum(path.stat().st_size for path in self.file.parent.glob("lost-locks*")), 2 << 20)
-            self.start()
+        self.await_saved("first")
+        before = self.page()
+        self.stop()
+        with self.file.open("a") as file:
+            file.write("no line of the record\n" * 500_000)
+        self.start()
+        wait_for(lambda: self.file.stat().st_size < 100_000, "the rewrite")
+        self.lose("second")
+        self.stop()
+        self.start()
+        self.assertEqual(self.names(), ["second", "first"])
+        self.assertEqual(self.page()["complete_since_unix_ms"], before["complete_since_unix_ms"])
 
 
 class Access(unittest.TestCase):

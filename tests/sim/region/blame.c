@@ -1,6 +1,6 @@
 #include "blame.h"
 
-#include "node/loss_book.h"
+#include "node/record_book.h"
 
 enum outage { FREEZE, CRASH, PARTITION, HUNG_DISKS, HUNG_ELECTION, OUTAGES };
 
@@ -10,14 +10,14 @@ enum outage { FREEZE, CRASH, PARTITION, HUNG_DISKS, HUNG_ELECTION, OUTAGES };
 
 static unsigned n_silent; /* records of all nodes */
 
-struct fl_str __real_fl_loss_book_write(struct fl_loss_book *, uint64_t, struct fl_loss_line *);
-struct fl_str __wrap_fl_loss_book_write(struct fl_loss_book *, uint64_t, struct fl_loss_line *);
+void __real_fl_record_book_write(struct fl_record_book *, uint64_t, struct fl_loss_line *);
+void __wrap_fl_record_book_write(struct fl_record_book *, uint64_t, struct fl_loss_line *);
 
-struct fl_str __wrap_fl_loss_book_write(struct fl_loss_book *book, uint64_t instance,
-                                        struct fl_loss_line *line)
+void __wrap_fl_record_book_write(struct fl_record_book *book, uint64_t instance,
+                                 struct fl_loss_line *line)
 {
     n_silent += line->cause == FL_LOSS_SILENT;
-    return __real_fl_loss_book_write(book, instance, line);
+    __real_fl_record_book_write(book, instance, line);
 }
 
 static void strike_node(struct region *g, unsigned id, enum outage outage, uint64_t until_us)

@@ -14,7 +14,7 @@ region_others = files('../../../src/net/handshake.c', '../../../src/rpc/status.c
     '../../model/model.c', '../../model/trace.c')
 region_wraps = []
 foreach name : ['clock_gettime', 'getpid', 'getrandom', # fake_system.c
-    'fl_loss_book_write', # blame.c
+    'fl_record_book_write', # blame.c
     'fl_gateway__stream_names_locks', # fast_tier.c
     'fl_hold_step', 'fl_session_init', 'fl_session_step', 'fl_wire_deliver', # app.c, worker.c
     'fl_engine_appended', 'fl_engine_confirm', 'fl_engine_form', 'fl_engine_installed', 'fl_engine_new', 'fl_engine_snapshot_finish',

@@ -2,7 +2,7 @@
 #include "../test.h"
 
 #include "base/alloc.h"
-#include "gateway/loss_list.h"
+#include "gateway/record_list.h"
 #include "node/outages.h"
 #include "protocol/loss_verdict.h"
 
@@ -97,47 +97,46 @@ TEST(an_outage_needs_most_voters_as_witnesses_and_no_node_against_it)
 /* A story has a word for each line: b(egin), l(ost) or e(nd), and the digit of its entry, which is
  * also its time in seconds. A line with "x" after it is damaged. "+" ends the story of a node that
  * is up to date. */
-static void add_node(struct fl_loss_list *list, const char *story)
+static void add_node(struct fl_record_list *list, const char *story)
 {
-    struct fl_buf file = FL_BUF_INIT, answer = FL_BUF_INIT;
-    struct fl_loss_book writer, reader;
+    struct fl_buf answer = FL_BUF_INIT;
+    struct fl_record_book writer, reader;
 
-    fl_loss_book_init(&writer);
-    fl_loss_book_init(&reader);
+    fl_record_book_init(&writer, FL_RECORD_BYTES_MAX, 1);
+    fl_record_book_init(&reader, FL_RECORD_BYTES_MAX, 2);
     for (const char *at = story; (at = strpbrk(at, "ble")) != NULL; at++) {
         struct fl_loss_line line = {.kind = *at == 'b'   ? FL_LOSS_LINE_BEGIN
-                                            : *at == 'l' ? FL_LOSS_LINE_LOST
+                                            : *at == 'l' ? FL_LOSS_LINE_ROW
                                                          : FL_LOSS_LINE_END,
                                     .place = {(uint64_t)(at[1] - '0'), (uint64_t)(at - story)},
                                     .at_unix_ms = 1000 * (uint64_t)(at[1] - '0'),
                                     .name = FL_STR("L")};
-        struct fl_str text = fl_loss_book_write(&writer, INSTANCE, &line);
 
-        fl_buf_put(&file, text.data, text.len);
-        file.data[file.len - 2] ^= at[2] == 'x';
+        fl_record_book_write(&writer, INSTANCE, &line);
+        writer.unsaved.data[writer.unsaved.len - 2] ^= at[2] == 'x';
     }
-    fl_loss_book_load(&reader, INSTANCE, fl_buf_str(&file));
-    fl_loss_book_put_spans(&reader, INSTANCE, strchr(story, '+') ? FL_LOSS_PRESENT : 0, &answer);
-    fl_loss_list_add(list, fl_buf_str(&answer));
-    fl_loss_book_deinit(&writer);
-    fl_loss_book_deinit(&reader);
-    fl_buf_deinit(&file);
+    fl_record_book_load(&reader, INSTANCE, fl_buf_str(&writer.unsaved), 10000);
+    fl_record_book_put_spans(&reader, INSTANCE, strchr(story, '+') ? FL_LOSS_PRESENT : 0, 0,
+                             &answer);
+    fl_record_list_add(list, fl_buf_str(&answer));
+    fl_record_book_deinit(&writer);
+    fl_record_book_deinit(&reader);
     fl_buf_deinit(&answer);
 }
 
 static uint64_t complete_since_s(const char *first_node, const char *second_node)
 {
-    Fencelock__V1__ListLossesRequest request = FENCELOCK__V1__LIST_LOSSES_REQUEST__INIT;
-    struct fl_loss_list *list;
+    Fencelock__V1__ListRecordRequest request = FENCELOCK__V1__LIST_RECORD_REQUEST__INIT;
+    struct fl_record_list *list;
     struct fl_arena arena;
     uint64_t since_ms;
 
     fl_arena_init(&arena);
-    list = fl_loss_list_new(&arena, INSTANCE, &request, FL_STR(""));
+    list = fl_record_list_new(&arena, INSTANCE, &request, FL_STR(""));
     add_node(list, first_node);
     add_node(list, second_node);
-    fl_loss_list_finish(list, NULL);
-    since_ms = list->response.complete_since_unix_ms;
+    fl_record_list_finish(list, NULL);
+    since_ms = list->losses.complete_since_unix_ms;
     fl_arena_deinit(&arena);
     return since_ms / 1000;
 }
@@ -170,23 +169,23 @@ TEST(without_an_up_to_date_node_nothing_is_complete)
 TEST(one_node_that_saw_no_outage_expects_no_more_expiries)
 {
     static const uint64_t cases[][3] = {{9000, 8000, 8000}, {0, 8000, 0}, {8000, 0, 0}};
-    Fencelock__V1__ListLossesRequest request = FENCELOCK__V1__LIST_LOSSES_REQUEST__INIT;
+    Fencelock__V1__ListRecordRequest request = FENCELOCK__V1__LIST_RECORD_REQUEST__INIT;
 
     for (size_t i = 0; i < FL_ARRAY_LEN(cases); i++) {
         struct fl_buf answers = FL_BUF_INIT;
-        struct fl_loss_list *list;
+        struct fl_record_list *list;
         struct fl_arena arena;
 
         fl_arena_init(&arena);
-        list = fl_loss_list_new(&arena, INSTANCE, &request, FL_STR(""));
+        list = fl_record_list_new(&arena, INSTANCE, &request, FL_STR(""));
         for (size_t node = 0; node < 2; node++)
             fl_loss_line_put(
                 &answers, INSTANCE,
                 &(struct fl_loss_line){FL_LOSS_LINE_EXPIRING, .at_unix_ms = cases[i][node]});
-        fl_loss_list_add(list, fl_buf_str(&answers));
+        fl_record_list_add(list, fl_buf_str(&answers));
         add_node(list, "b1 +"); /* of release 0.10.0, which does not say */
-        fl_loss_list_finish(list, NULL);
-        assert_int_equal(list->response.may_expire_until_unix_ms, cases[i][2]);
+        fl_record_list_finish(list, NULL);
+        assert_int_equal(list->losses.may_expire_until_unix_ms, cases[i][2]);
         fl_buf_deinit(&answers);
         fl_arena_deinit(&arena);
     }

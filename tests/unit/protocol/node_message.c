@@ -210,7 +210,7 @@ TEST_WITH(flipped_and_random_bytes_do_no_harm, struct fl_buf *buf)
 
 TEST(types_of_a_later_release_are_detected)
 {
-    const uint8_t later[] = {60, 0, 0};
+    const uint8_t later[] = {120, 0, 0};
 
     for (enum message_kind kind = REQUEST; kind < KINDS; kind++)
         assert_int_equal(decode(kind, later, sizeof later), FL_E_VERSION);
