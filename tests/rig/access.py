@@ -22,10 +22,11 @@ def secret_lines(*identities):
     return [secret_line(who) for who in identities]
 
 
-def change_access(*arguments, program=TOOL, **more):
+def change_access(*arguments, program=TOOL, through=(), **more):
     """Runs `fencelock access`, and returns the new serial. A new leader must first learn what its members support."""
     def attempt():
-        done = run(program, "access", *arguments, "--json", "--timeout=1m", env=environment(), code=None, **more)
+        done = run(*through, program, "access", *arguments, "--json", "--timeout=1m", env=environment(), code=None,
+                   **more)
         assert done.returncode == 0 or "is needed for an access document" in done.stdout + done.stderr, done
         return done.returncode == 0 and json.loads(done.stdout)["serial"]
     return wait_for(attempt, "the access document")

@@ -47,6 +47,7 @@ class Bed:
         self.credential = None  # of our own calls
         self.is_kept = False
         self.programs = {}  # instead of fencelockd, by node
+        self.on_disk = []  # the command that gives each node a slow disk (conditions.py)
         self.clock_offset = None  # a function: by so many seconds the next node's clocks are ahead (not the wall clock)
         self.box = Netbox(nodes + client_hosts, os.path.join(self.dir, "box")) if netbox else None
         self.certs = certs
@@ -128,9 +129,10 @@ class Bed:
 
     def apply(self, *lines):
         """Replaces the access document, and waits until each running node uses it."""
+        through = self.box.enter(1) if self.box else []
         if self.programs and not any("using the access document" in self.log(i) for i in self.nodes):
-            change_access("import", *self.peer_port_options())  # 0.13.0 cannot apply a first document
-        self.await_document(apply_access(self.peer_port_options(), *lines))
+            change_access("import", *self.peer_port_options(), through=through)  # 0.13.0 cannot apply a first document
+        self.await_document(apply_access(self.peer_port_options(), *lines, through=through))
 
     def await_document(self, serial=""):
         for i in self.alive():
@@ -157,8 +159,8 @@ class Bed:
         if node.process is not None and node.process.poll() is not None:
             node.process.close()
         node.process = Daemon(*options, *self.options, *self.own_options.get(i, []), *more,
-                              program=self.programs.get(i, DAEMON), through=self.host_command(i, through),
-                              log=os.path.join(node.dir, "log"))
+                              program=self.programs.get(i, DAEMON), log=os.path.join(node.dir, "log"),
+                              through=self.host_command(i, [*through, *self.on_disk]))
 
     def start(self, i, *more):
         self.spawn(i, *more)
