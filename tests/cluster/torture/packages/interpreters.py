@@ -6,7 +6,7 @@ import signal
 import sys
 import tempfile
 
-from rig import BUILD, ROOT, environment
+from rig import BUILD, ROOT, environment, now
 
 BUILT, SOURCES = f"{BUILD}/tests/clients", f"{ROOT}/tests/clients"
 JAVA = ["java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
@@ -30,6 +30,7 @@ class Command:
 
     def __init__(self, interpreter, number, verb):
         self.interpreter, self.number, self.verb = interpreter, number, verb
+        self.sent = now()
         self.events = collections.defaultdict(list)  # their fields, by kind
         self.first = collections.defaultdict(asyncio.Future)  # the first event of each kind
         self.answer = self.first["ok"] = self.first["error"]
@@ -93,14 +94,15 @@ class Interpreter:
 class Interpreters:
     """The current process of each package. A crash fails the task group."""
 
-    def __init__(self, tasks):
-        self.tasks, self.current, self.starting = tasks, {}, asyncio.Lock()
+    def __init__(self, tasks, through=()):
+        """`through` is a command that runs each process, for example in a network namespace."""
+        self.tasks, self.through, self.current, self.starting = tasks, through, {}, asyncio.Lock()
 
     async def start(self, package):
         log = tempfile.TemporaryFile("w+", errors="replace")
         # A paused process would not notice the end of its input if the driver died.
         process = await asyncio.create_subprocess_exec(
-            "setpriv", "--pdeathsig", "KILL", *COMMANDS[package], env=environment() | SEARCH_PATHS,
+            *self.through, "setpriv", "--pdeathsig", "KILL", *COMMANDS[package], env=environment() | SEARCH_PATHS,
             stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=log)
         self.current[package] = Interpreter(package, process)
         self.tasks.create_task(self.current[package].read_output(log))

@@ -9,3 +9,8 @@ test('nemesis_packages', python,
     env: rig_environment,
     depends: [tortured_packages, fencelock_tool, fencelockd, netbox, load],
     suite: ['cluster', 'long'], timeout: 900)
+test('hand_overs', python,
+    args: files('hand_overs.py'),
+    env: rig_environment,
+    depends: [tortured_packages, fencelock_tool, fencelockd, netbox, bench_programs],
+    suite: ['cluster', 'long'], timeout: 900)
