@@ -140,6 +140,16 @@ func TestAnOpenPromiseLeavesASilentGateway(t *testing.T) {
 	s.at(1100, nil, "Heartbeat keep")
 }
 
+func TestAPromiseEndsThePatienceOfEarlierFaults(t *testing.T) {
+	s, r := newOfferedWaiter(t)
+	s.at(600, grant(r), "granted")
+	s.silence.setPatience(2 * time.Second)
+	s.at(600, func() { s.Release(r) }, "Release")
+	s.at(600, promise(r), "ended:")
+	s.hangs = true
+	s.at(850, nil, "probe")
+}
+
 func TestAnOpenPromiseLeavesAGatewayWithoutALeader(t *testing.T) {
 	s, r := newPromise(t)
 	s.at(800, response{Error: &wire.Status{RequestID: r.Wanted.RequestID, Code: 14, Reason: "NO_LEADER"}}, "drop")
