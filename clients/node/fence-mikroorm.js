@@ -13,25 +13,25 @@ const { FenceError } = require("./fence-stores");
  */
 const detachedFrom = new WeakMap();
 /**
- * The copy of an entity that the last claimed transaction has loaded. It keeps its own collections (see shareState).
- * @type {WeakMap<object, any>}
+ * The copy of an entity that the last claimed transaction has loaded, and the copy's properties at the commit. MikroORM then
+ * gives the copy's values to the request's entity, and forgets the copy. But the transaction may have returned it.
+ * @type {WeakMap<object, { copy: any, values: Map<string, unknown> }>}
  */
 const copyOf = new WeakMap();
-/** The request's entity for each copy that shares its state. @type {WeakMap<object, any>} */
-const entityOf = new WeakMap();
 
 /** There is only one subscriber, because MikroORM cannot remove any, and ignores one that it already has. */
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any }} */ { em }) {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
-    for (const copy of copiesIn(em)) if (changedCollections(copy).length > 0) em.persist(copy);
   },
-  // A manager may reach only the copy, through persist() or a cascade. It must then save the entity's change.
-  onFlush(/** @type {{ uow: any }} */ { uow }) {
-    const reached = new Set(uow.getPersistStack());
-    for (const entity of new Set([...reached].flatMap((copy) => entityOf.get(copy) ?? [])))
-      if (!reached.has(entity)) uow.computeChangeSet(entity);
+  // Only now does the unit of work know which entities it saves.
+  onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
+    const changeSets = new Map(uow.getChangeSets().map((/** @type {any} */ changeSet) => [changeSet.entity, changeSet]));
+    for (const entity of entitiesOf(em).filter((entity) => copyOf.has(entity))) {
+      refuseChangedCopy(em, entity, changeSets);
+      if (!entity.__helper.__initialized) writeOnlyChanges(em, changeSets.get(entity));
+    }
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
   // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
@@ -40,32 +40,57 @@ const SUBSCRIBER = {
   },
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
     for (const entity of detachedFrom.get(em)?.recent ?? []) {
-      const copy = managedBy(em, entity), request = entity.__helper.__em;
-      if (copy?.__helper.__em !== em || !request || request === em || managedBy(request, entity) !== entity) continue;
-      shareState(copy, entity, em.getComparator());
+      const copy = em.getUnitOfWork(false).getIdentityMap().getByEntity(entity), request = entity.__helper.__em;
+      if (copy?.__helper.__em !== em || !request || request === em) continue;
+      const { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } = entity.__helper;
+      if (!isLoaded && snapshot) delete snapshot[meta.root.discriminatorColumn]; // With it, a reference always counts as changed.
+      copyOf.set(entity, { copy, values: valuesOf(copy) });
       copy.__helper.__em = request; // MikroORM does this for the entities that it keeps. Orphan removal depends on it.
       request.getEventManager().registerSubscriber(SUBSCRIBER);
     }
   },
 };
 
-/**
- * At the commit, MikroORM gives the copy's values to the request's entity, and forgets the copy. But the transaction may have
- * returned the copy to the application. So the copy becomes a view of that entity, and a change of either is saved once.
- * @param {any} copy @param {any} entity @param {any} comparator
- */
-function shareState(copy, entity, comparator) {
-  for (const { name } of entity.__helper.__meta.hydrateProps) if (!entity[name]?.getItems) forward(copy, entity, name);
-  forward(copy.__helper, entity.__helper, "__data");
-  // The copy always matches its snapshot, so only the entity causes an UPDATE.
-  Object.defineProperty(copy.__helper, "__originalEntityData", { get: () => comparator.prepareEntity(copy), set() {}, configurable: true });
-  copyOf.set(entity, copy);
-  entityOf.set(copy, entity);
+/** @param {any} entity @returns {Map<string, unknown>} */
+function valuesOf(entity) {
+  const /** @type {{ name: string }[]} */ properties = entity.__helper.__meta.hydrateProps;
+  return new Map(properties.filter(({ name }) => !entity[name]?.getItems).map(({ name }) => [name, entity[name]]));
 }
 
-/** @param {any} view @param {any} target @param {string} name */
-function forward(view, target, name) {
-  Object.defineProperty(view, name, { get: () => target[name], set: (value) => { target[name] = value; }, configurable: true });
+/**
+ * Refuses a flush that would ignore a change of the entity's copy. Saving both objects would let one overwrite the other.
+ * An edit inside an object, such as a JSON value, is not lost, because the entity has the same object.
+ * @param {any} manager @param {any} entity @param {Map<any, any>} changeSets
+ */
+function refuseChangedCopy(manager, entity, changeSets) {
+  const { copy, values } = /** @type {{ copy: any, values: Map<string, unknown> }} */ (copyOf.get(entity));
+  if (manager.getUnitOfWork(false).getPersistStack().has(copy) || changeSets.has(copy)) return;
+  const isAssigned = (/** @type {string} */ name) => !Object.is(copy[name], values.get(name)) && copy[name] !== entity[name];
+  const unsaved = changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
+  const property = unsaved.find(isAssigned) ?? changedCollections(copy).find((name) => isIgnored(copy[name], changeSets));
+  if (!property) return;
+  throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' would not ` +
+    "be saved: query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
+}
+
+/**
+ * Whether the flush ignores a change of the collection. A change of an inverse side is saved through its items.
+ * @param {any} collection @param {Map<any, any>} changeSets
+ */
+function isIgnored(collection, changeSets) {
+  const changed = new Set(collection.getItems(false)).symmetricDifference(new Set(collection.getSnapshot()));
+  return collection.property.owner || (collection.property.kind === "1:m" && [...changed].some((item) => !changeSets.has(item)));
+}
+
+/**
+ * A commit fills an unloaded reference with its copy's values. MikroORM would write them all, although they may be outdated.
+ * @param {any} manager @param {any} changeSet
+ */
+function writeOnlyChanges(manager, changeSet) {
+  if (changeSet?.type !== "update") return;
+  const changed = changedProperties(manager, changeSet.entity);
+  if (changed.length === 0) return;
+  for (const name of Object.keys(changeSet.payload)) if (!changed.includes(name)) delete changeSet.payload[name];
 }
 
 /**
@@ -211,14 +236,9 @@ function entitiesOf(manager) {
   return manager.getUnitOfWork().getIdentityMap().values();
 }
 
-/** Returns the manager's object for the entity's row, if it has one. @param {any} manager @param {any} entity */
-function managedBy(manager, entity) {
-  return manager.getUnitOfWork(false).getIdentityMap().getByEntity(entity);
-}
-
 /** @param {any} manager */
 function copiesIn(manager) {
-  return entitiesOf(manager).flatMap((entity) => copyOf.get(entity) ?? []);
+  return entitiesOf(manager).flatMap((entity) => copyOf.get(entity)?.copy ?? []);
 }
 
 /** @param {any} manager */

@@ -11,6 +11,10 @@ const number = { type: "integer" }, id = { ...number, primary: true }, text = { 
 const Account = new EntitySchema({ name: "Account", properties: { id: { type: "bigint", primary: true }, balance: number } });
 const Tag = new EntitySchema({ name: "Tag", properties: { id } });
 const Stock = new EntitySchema({ name: "Stock", properties: { shop: id, article: id, count: number } });
+const Card = new EntitySchema({
+  name: "Card", discriminatorColumn: "kind", discriminatorValue: "plain", properties: { id, kind: text, cents: number },
+});
+const GiftCard = new EntitySchema({ name: "GiftCard", extends: Card, discriminatorValue: "gift", properties: {} });
 const Line = new EntitySchema({
   name: "Line", properties: { id, cents: number, purchase: { kind: "m:1", entity: () => Purchase } },
 });
@@ -25,7 +29,7 @@ const Purchase = new EntitySchema({
     tags: { kind: "m:n", entity: () => Tag },
   },
 });
-const ROWS = `TRUNCATE account, tag, stock, line, purchase, purchase_tags;
+const ROWS = `TRUNCATE account, tag, stock, card, line, purchase, purchase_tags; INSERT INTO card VALUES (1, 'gift', 50);
   INSERT INTO account VALUES (1, 100), (2, 200); INSERT INTO tag VALUES (1), (2); INSERT INTO stock VALUES (1, 1, 5), (1, 2, 5);
   INSERT INTO purchase (id, state, note, terms, details, account_id, payer_id) VALUES (1, 'open', 'secret', 'old', '{"a": 1}', 1, 1);
   INSERT INTO line (id, cents, purchase_id) VALUES (1, 10, 1), (2, 20, 1); INSERT INTO purchase_tags VALUES (1, 1)`;
@@ -42,7 +46,8 @@ const claimed = (request, work) => request.transactional(async (em) => {
 
 before(async () => {
   orm = await MikroORM.init({
-    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Line, Purchase], debug: ["query"], logger: (line) => queries.push(line),
+    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Line, Purchase],
+    debug: ["query"], logger: (line) => queries.push(line),
   });
   await rival(await orm.schema.getCreateSchemaSQL());
 });
@@ -71,6 +76,7 @@ const everything = () => stored(`SELECT state, details::text, terms, account_id,
 const refusalOf = (property) => ({
   name: "FenceError", reason: "DETACHED_ENTITY", message: new RegExp(`'${property}'.*load the entity again after the claim`),
 });
+const refusalOfCopy = (property) => ({ reason: "DETACHED_ENTITY", message: new RegExp(`copy.*'${property}'.*query the entity again`) });
 const ROLLED_BACK = { reason: "DETACHED_ENTITY", message: /rolled back.*correct that transaction/ };
 
 for (const [property, change] of Object.entries(CHANGES)) {
@@ -218,22 +224,34 @@ program("a second claim still refuses a change from before the first, even if th
   }), ROLLED_BACK);
 });
 
-program("an entity and its returned copy have one state, which is saved once", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
+// Above, a cascade reaches the copy through the lines that the request has loaded. Here, the request has only the purchase.
+for (const property of ["state", "account", "tags"]) {
+  program(`a change of a returned copy's ${property} that nothing would save is refused`, async (request) => {
+    await request.findOneOrFail(Purchase, 1);
+    const earlier = await everything();
+    const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["tags"] }));
+    CHANGES[property](copy, request);
+    await assert.rejects(request.flush(), refusalOfCopy(property));
+    assert.deepEqual(await everything(), earlier);
+  });
+}
+
+program("an edit of a JSON value after the commit is saved once, and the copy does not overwrite it", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
   purchase.details.b = 2;
   purchase.details = { ...purchase.details, c: 3 };
-  copy.account.balance -= 1;
-  (await request.findOneOrFail(Account, 1n)).balance -= 2;
-  copy.note = "sending";
-  queries = [];
   await request.flush();
-  for (const table of ["purchase", "account"]) assert.equal(queries.filter((line) => line.includes(`update "${table}"`)).length, 1);
-  assert.deepEqual(queries.filter((line) => / in \(/.test(line)), []); // A batch would update both objects in one statement.
-  purchase.note = "secret";
+  assert.deepEqual(await stored("SELECT details::text FROM purchase"), ['{"a": 1, "b": 2, "c": 3}']);
+});
+
+program("a reference that a commit has filled writes back no outdated value", async (request) => {
+  const purchase = request.getReference(Purchase, 1), card = request.getReference(Card, 1);
+  await claimed(request, async (em) => [await em.findOneOrFail(Purchase, 1), await em.findOneOrFail(Card, 1)]);
+  await rival("UPDATE purchase SET state = 'paid'; UPDATE card SET cents = 0");
+  purchase.note = "sent";
   await request.flush();
-  assert.deepEqual(await stored("SELECT details::text, note, balance FROM purchase JOIN account ON account.id = account_id"),
-    ['{"a": 1, "b": 2, "c": 3} secret 97']);
+  assert.deepEqual(await stored(`SELECT state, note, cents FROM purchase, card WHERE card.id = ${card.id}`), ["paid sent 0"]);
 });
 
 for (const [name, save] of Object.entries({
@@ -246,16 +264,17 @@ for (const [name, save] of Object.entries({
     copy.state = "paid";
     save(other, copy);
     await other.flush();
+    await request.flush();
     assert.deepEqual(await stored("SELECT state FROM purchase"), ["paid"]);
   });
 }
 
-program("an outer transaction saves a change of a copy that a savepoint has returned", async (request) => {
+program("an outer transaction refuses a change of a copy that a savepoint has returned", async (request) => {
   await request.findOneOrFail(Purchase, 1);
-  await request.transactional(async (outer) => {
+  await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
+  await assert.rejects(request.transactional(async (outer) => {
     (await claimed(outer, (em) => em.findOneOrFail(Purchase, 1))).state = "paid";
-  });
-  assert.deepEqual(await stored("SELECT state FROM purchase"), ["paid"]);
+  }), refusalOfCopy("state"));
 });
 
 program("an outer transaction does not save a change that a savepoint has refused", async (request) => {
