@@ -14,6 +14,10 @@ struct fl_survey;
  * NULL, and is empty otherwise. */
 typedef void fl_survey_done(void *ctx, struct fl_str response, const struct fl_rpc_status *failure);
 
+/* Returns false, with the error in `outcome`, for a query of the record that asks for another
+ * identity's sources without the right, or for a name that another cluster grants. */
+bool fl_survey_is_allowed(const struct fl_gateway *gateway, const struct fl_request *request,
+                          const ProtobufCMessage *message, struct fl_outcome *outcome);
 /* Starts asking all nodes. The survey calls `done` once, and then frees itself. Returns NULL if it
  * has already done both. */
 struct fl_survey *fl_survey_start(struct fl_gateway *gateway, const struct fl_request *request,

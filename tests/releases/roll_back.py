@@ -80,6 +80,7 @@ class RollBack(unittest.TestCase):
             self.assertEqual(self.call("GetFeatures").format_level, level, "a new format level prevents the roll-back")
             before = self.state()
             self.assertEqual(len(before["losses"]), 3)
+            del before["losses"][:2]  # 0.13.0 does not read the newer record
             roll_back(self.old)
             goal = len(history.grants) + 200
             wait_for(lambda: len(history.grants) > goal, "grants after the roll-back")

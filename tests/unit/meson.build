@@ -19,7 +19,7 @@ unit_tests = [
     ['core', ['core_bounds'], ['../../bench/core_rig.c'], [core_dep]],
     ['protocol', ['node_message'], ['protocol/message_samples.c'], [protocol_dep]],
     ['node', ['node_answers', 'node_backups', 'node_first_entry', 'node_history', 'node_level', 'node_meter', 'node_pace', 'node_shares', 'node_watch'], ['node/node_rig.c'], [node_dep]],
-    ['node', ['node_tenure'], [], [node_dep]],
+    ['node', ['node_tenure', 'record_week'], [], [node_dep]],
     ['net', ['net_budget', 'net_framed'], [], [net_dep, threads]],
     ['net', ['net_clocks'], ['../../src/client/link/clock.c'], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=clock_gettime')]],
     ['net', ['net_conn'], ['net/stepped_loop.c'], [net_dep, threads, declare_dependency(link_args: '-Wl,--wrap=fl_boot_ms')]],
@@ -73,7 +73,7 @@ told_tests = [
     ['rpc', ['rpc_failover'], [], [failover_bugs_dep]],
     ['core', ['core_rights'], [], [core_bugs_dep]],
     ['node', ['node_fast', 'node_leases', 'node_promises', 'node_quotas', 'node_rights', 'node_stories'], ['node/node_rig.c'], [node_bugs_dep]],
-    ['node', ['node_traffic'], [], [node_bugs_dep]],
+    ['node', ['node_traffic', 'record_rules'], [], [node_bugs_dep]],
     ['raft', ['raft_engine'], ['raft/engine_rig.c'], [engine_bugs_dep]],
     ['raft', ['raft_rules'], ['raft/engine_rig.c', 'raft/raft_rules_change.c', 'raft/raft_rules_election.c', 'raft/raft_rules_log.c', 'raft/raft_rules_snapshot.c',
         'raft/raft_other_history.c'],
@@ -90,7 +90,7 @@ seeded_tests = [
 ]
 
 # Optimizing a test's own code takes longer than running it, except in these and the simulators. The layers stay optimized.
-repetitive = ['core_bounds', 'core_kinds', 'core_order']
+repetitive = ['core_bounds', 'core_kinds', 'core_order', 'record_week']
 
 unit_programs = {}
 foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_memory], [seeded_tests, '_bugs', 'bugs', leaving_memory]]
@@ -102,7 +102,7 @@ foreach kind : [[unit_tests, '', 'unit', {}], [told_tests, '', 'unit', leaving_m
                 c_args: unit_args,
                 override_options: noun in repetitive ? [] : ['optimization=0'],
                 dependencies: group[3] + [cmocka])}
-            test(name, unit_programs[name], env: kind[3], suite: kind[2], protocol: 'exitcode',
+            test(name, unit_programs[name], env: kind[3], suite: noun == 'record_week' ? 'long' : kind[2], protocol: 'exitcode',
                 timeout: noun in repetitive ? 600 : 120) # under sanitizers, they need minutes of CPU
         endforeach
     endforeach
