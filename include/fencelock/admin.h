@@ -98,7 +98,7 @@ struct fl_history {
      * or an operator ended the hold). */
     uint64_t complete_for_ms, losses_complete_for_ms;
 };
-/* Returns who held a name and why each hold ended, from the leader's memory. `ago_ms`: start with
+/* Returns who held a name and why each hold ended, from the leader's record. `ago_ms`: start with
  * the holder at that time. `max` is at most 1,000; 0: 100. Free with fl_history_free(). */
 FL_API int fl_history(struct fl_client *client, const char *name, uint64_t ago_ms, uint32_t max,
                       struct fl_history **ret, struct fl_error_info *error);

@@ -62,6 +62,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'show/contended.c',
     'show/describe.c',
     'show/frame.c',
+    'show/events.c',
     'show/history.c',
     'show/holds.c',
     'show/loss_records.c',

@@ -33,7 +33,7 @@
 #define READ_PATIENCE_US 2000000
 #define POLL_US          1000
 /* Do not block if the file is a named pipe, and do not follow a symbolic link into another file. */
-#define OPEN_FLAGS (O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC)
+#define OPEN_FLAGS (O_NONBLOCK | O_NOFOLLOW)
 
 /* The first three are loaded, in this order. */
 enum file { RECORD, OLDER_LOSSES, NEWER_LOSSES, NEW_RECORD, FILES };
@@ -61,7 +61,8 @@ static bool has_room(int file)
 /* Returns false and sets errno on failure. */
 static bool append_to(enum file which, struct fl_str text, int flags)
 {
-    int file = open(paths[which], O_WRONLY | O_APPEND | OPEN_FLAGS | flags, 0600), error = ENOSPC;
+    int file = open(paths[which], O_WRONLY | O_APPEND | O_CLOEXEC | OPEN_FLAGS | flags, 0600);
+    int error = ENOSPC;
     bool is_written = false;
 
     if (file < 0)
@@ -231,7 +232,7 @@ static struct reading *reading;
 static void read_piece(struct fl_background_task *task)
 {
     struct reading *piece = FL_CONTAINER_OF(task, struct reading, task);
-    int file = open(paths[piece->file], O_RDONLY | OPEN_FLAGS);
+    int file = open(paths[piece->file], O_RDONLY | O_CLOEXEC | OPEN_FLAGS);
     ssize_t len = file >= 0 ? pread(file, piece->text, PIECE_BYTES, (off_t)piece->offset) : 0;
     size_t whole = len > 0 ? (size_t)len : 0;
 

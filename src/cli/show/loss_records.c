@@ -7,7 +7,7 @@
 #include "base/buf.h"
 #include "base/process.h"
 #include "cli/placement/placement_links.h"
-#include "cli/show/report.h"
+#include "cli/show/events.h"
 
 #define PAGE_SIZE 1000
 
@@ -33,12 +33,14 @@ static void record_deinit(struct cli_loss_record *record)
 
 static json_t *loss_json(const struct fl_loss *loss)
 {
-    return json_pack("{s:o, s:I, s:s, s:I, s:s, s:s, s:s, s:s, s:I, s:I, s:s, s:s}", "freed",
-                     cli_time_json(loss->at_unix_ms), "at_unix_ms", (json_int_t)loss->at_unix_ms,
-                     "name", loss->name, "token", (json_int_t)loss->token, "client", loss->client,
-                     "identity", loss->identity, "cause", loss->cause, "details", loss->details,
-                     "ttl_ms", (json_int_t)loss->ttl_ms, "outage_ms", (json_int_t)loss->outage_ms,
-                     "by", loss->by, "reason", loss->reason);
+    return json_pack("{s:o, s:I, s:s, s:I, s:s, s:s, s:s, s:s, s:I, s:I, s:s, s:s, s:s, s:s, s:s}",
+                     "freed", cli_time_json(loss->at_unix_ms), "at_unix_ms",
+                     (json_int_t)loss->at_unix_ms, "name", loss->name, "token",
+                     (json_int_t)loss->token, "client", loss->client, "identity", loss->identity,
+                     "cause", loss->cause, "details", loss->details, "ttl_ms",
+                     (json_int_t)loss->ttl_ms, "outage_ms", (json_int_t)loss->outage_ms, "by",
+                     loss->by, "reason", loss->reason, "address", loss->address, "secret_id",
+                     loss->secret_id, "position", loss->position);
 }
 
 static void count_holder(json_t *holders, const struct fl_loss *loss)
@@ -57,28 +59,20 @@ static void count_holder(json_t *holders, const struct fl_loss *loss)
     fl_buf_deinit(&text);
 }
 
-static void add_missing_node(json_t *nodes, const struct fl_missing_node *node)
-{
-    json_int_t id = (json_int_t)node->node_id;
-
-    for (size_t i = 0; i < json_array_size(nodes); i++)
-        if (cli_number_of(json_array_get(nodes, i), "node_id") == id)
-            return;
-    json_array_append_new(nodes, json_pack("{s:I, s:s}", "node_id", id, "error", node->error));
-}
-
-static void add_page(struct cli_loss_record *record, const struct fl_loss_listing *page, size_t max)
+static void add_page(struct cli_loss_record *record, const struct fl_loss_listing *page,
+                     const struct cli_loss_query *query)
 {
     for (size_t i = 0; i < page->n_items; i++) {
         const struct fl_loss *loss = &page->items[i];
 
-        if (record->total++ < max)
+        if (query->team != NULL && strcmp(loss->identity, query->team) != 0)
+            continue;
+        if (record->total++ < query->max)
             json_array_append_new(record->losses, loss_json(loss));
         cli_add_to_number(record->counts, loss->cause, 1);
         count_holder(record->holders, loss);
     }
-    for (size_t i = 0; i < page->n_missing_nodes; i++)
-        add_missing_node(record->missing_nodes, &page->missing_nodes[i]);
+    cli_add_missing_nodes(record->missing_nodes, page->missing_nodes, page->n_missing_nodes);
     if (page->complete_since_unix_ms == 0)
         record->complete_since_unix_ms = UINT64_MAX;
     else if (page->complete_since_unix_ms > record->complete_since_unix_ms)
@@ -107,7 +101,7 @@ static int read_all_pages(struct fl_client *client, const struct cli_loss_query 
         fl_loss_listing_free(previous);
         if (r < 0)
             return r;
-        add_page(record, page, query->max);
+        add_page(record, page, query);
     } while (page->more);
     fl_loss_listing_free(page);
     return 0;

@@ -9,6 +9,7 @@
 
 struct cli_loss_query {
     const char *prefix; /* Only locks with this prefix are listed. May be NULL. */
+    const char *team;   /* Only this identity's locks are listed. May be NULL. */
     uint64_t since_unix_ms;
     uint32_t max; /* The maximum number of losses to show. */
 };

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "cli/show/report.h"
+#include "cli/show/events.h"
 
 /* From this number of losses on, the output begins with a summary. */
 #define MASS_LOSS_MIN 10
@@ -110,13 +110,6 @@ static json_t *missing_clusters(const struct cli_loss_records *records)
     return names;
 }
 
-/* Formats the time since which the list is complete, or returns JSON null for UINT64_MAX. The time
- * is rounded up to a second, so that it never claims more than is known. */
-static json_t *complete_since_json(uint64_t unix_ms)
-{
-    return unix_ms != UINT64_MAX ? cli_time_json(unix_ms + 999) : json_null();
-}
-
 static json_t *error_json(const char *message)
 {
     char escaped[2048];
@@ -132,11 +125,11 @@ static json_t *clusters_json(const struct cli_loss_records *records)
         bool is_unexplained = r->error.code < 0 && r->error.message[0] == '\0';
 
         if (r->cluster != NULL)
-            json_array_append_new(clusters,
-                                  json_pack("{s:s, s:o, s:o}", "name", r->cluster, "complete_since",
-                                            complete_since_json(r->complete_since_unix_ms), "error",
-                                            error_json(is_unexplained ? fl_strerror(r->error.code)
-                                                                      : r->error.message)));
+            json_array_append_new(
+                clusters, json_pack("{s:s, s:o, s:o}", "name", r->cluster, "complete_since",
+                                    cli_complete_since_json(r->complete_since_unix_ms), "error",
+                                    error_json(is_unexplained ? fl_strerror(r->error.code)
+                                                              : r->error.message)));
     }
     return clusters;
 }
@@ -163,7 +156,7 @@ static json_t *gaps_json(const struct cli_loss_records *records, uint64_t since_
     }
     return json_pack(
         "{s:b, s:o, s:b, s:o, s:o, s:o, s:o, s:o, s:o}", "complete", complete_ms <= since_unix_ms,
-        "complete_since", complete_since_json(complete_ms), "at_least", lacks_lines, "omitted",
+        "complete_since", cli_complete_since_json(complete_ms), "at_least", lacks_lines, "omitted",
         omitted_ms != 0 ? cli_time_json(omitted_ms) : json_null(), "may_expire_until",
         expiring_ms != 0 ? cli_time_json(expiring_ms + 999) : json_null(), "missing_nodes",
         missing_nodes(records), "other_homes", missing_clusters(records), "clusters",
@@ -243,14 +236,10 @@ static void print_summary(const json_t *document)
 
 static void print_losses(const json_t *document)
 {
-    static const struct cli_column columns[] = {
-        {"CLUSTER", "cluster"}, {"FREED", "freed"}, {"NAME", "name"},      {"TOKEN", "token"},
-        {"HOLDER", "client"},   {"CAUSE", "cause"}, {"DETAILS", "details"}};
     const json_t *losses = json_object_get(document, "losses");
-    size_t first = json_array_size(json_object_get(document, "clusters")) != 0 ? 0 : 1;
 
     if (json_array_size(losses) != 0)
-        cli_print_table(losses, columns + first, FL_ARRAY_LEN(columns) - first);
+        cli_print_events(losses, true);
     else
         cli_print_field("No lost locks are recorded since ", document, "since", ".\n");
     if (is_true(document, "more"))
@@ -282,18 +271,6 @@ static void print_why_incomplete(const json_t *document)
     }
 }
 
-static void print_missing_nodes(const json_t *nodes)
-{
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        const json_t *node = json_array_get(nodes, i);
-
-        printf("Node %" JSON_INTEGER_FORMAT, cli_number_of(node, "node_id"));
-        if (has_text(node, "cluster"))
-            cli_print_field(" of cluster ", node, "cluster", "");
-        cli_print_field(" did not answer, and may know more: ", node, "error", ".\n");
-    }
-}
-
 static void print_gaps(const json_t *document)
 {
     if (!has_text(document, "complete_since"))
@@ -303,14 +280,10 @@ static void print_gaps(const json_t *document)
     else
         cli_print_field("This list is complete for strict locks since ", document, "complete_since",
                         ". Earlier losses may be missing.\n");
-    if (has_text(document, "omitted"))
-        cli_print_field("At ", document, "omitted",
-                        ", a session lost more than 2,000 locks. Only the first 2,000 locks of "
-                        "such a session are listed.\n");
     if (has_text(document, "may_expire_until"))
         cli_print_field("After a recent outage or restart, more sessions may still expire until ",
                         document, "may_expire_until", ": run this command again then.\n");
-    print_missing_nodes(json_object_get(document, "missing_nodes"));
+    cli_print_missing_nodes(document);
     if (has_text(document, "table_error"))
         cli_note_other_homes(document);
 }

@@ -60,7 +60,7 @@ class Listing(OneNode):
         self.assertEqual(text.split()[:6], ["LOST", "CAUSE", "1100", "session_end", "1", "force_release"])
         self.assertIn("the newest 20 of 1101", text)
         self.assertRegex(self.bed.tool("history", "--lost", "b/").stdout,
-                         rf"^FREED.*\n\S+Z +b/1 +{token} +worker .*by bob: stuck\nThis list")
+                         rf"^TIME.*\n\S+Z +b/1 +lost: force_release +{token} +worker .*by bob: stuck\nThis list")
         self.assertRegex(text, r"\n\nLOST +HOLDER\n1101 +worker\n\n")
         listed = self.bed.json("history", "--lost", "a/*", "--max", "5000")["losses"]
         self.assertCountEqual([loss["name"] for loss in listed], [f"a/{i}" for i in range(1100)])
@@ -98,12 +98,12 @@ class Listing(OneNode):
                       self.bed.tool("history", "--lost", "--since", "2020-01-02", "02:00").stderr)
 
     def test_wrong_arguments_are_named(self):
-        for words, complaint in [("L --since 1h", "--since needs --lost"), ("--lost --ago 1h", "use --since"),
+        for words, complaint in [("--team a --ago 1h", "use --since"), ("--lost --ago 1h", "use --since"),
                                  ("", "NAME"),
                                  ("--lost --since night", "--since: invalid"),
                                  ("--lost --since 2am", "such as 02:00"),
                                  ("--lost --since 2999-01-01", "in the future"),
-                                 ("--lost a b", "unexpected"), ("L --max 1001", "1000")]:
+                                 ("--lost a b", "unexpected"), ("--team=", "is empty")]:
             self.assertIn(complaint, self.bed.tool("history", *words.split(), code=64).stderr)
         for field, value in ("page_token", "7"), ("page_size", 1001), ("prefix", "a\n"):
             answer = ask_http(self.bed.http[1], "/v1/AdminService/ListLosses", {field: value})

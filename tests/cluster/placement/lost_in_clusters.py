@@ -38,7 +38,7 @@ class ThreeClusters(unittest.TestCase):
             self.assertEqual([(holder["client"], holder["count"]) for holder in listed["top_holders"]],
                              [("worker", 3), ("cron", 1)])
             self.assertEqual(listed["other_homes"], [])
-        self.assertRegex(text(self.dev, "c3/"), r"^CLUSTER +FREED.*\nc3 +\S+Z +c3/d .*\nThis list is complete")
+        self.assertRegex(text(self.dev, "c3/"), r"^TIME +CLUSTER.*\n\S+Z +c3 +c3/d .*\nThis list is complete")
 
     def test_a_former_home_without_a_prefix_is_asked(self) -> None:
         lose(self.dev.nodes["c2", 1], "c2/job")
