@@ -14,7 +14,10 @@
  *
  * A request that waits here is *deferred*. It is in the list of the batch or the session that it
  * waits for, so only that event makes the leader look at it again. */
+#include <stdlib.h>
+
 #include "base/alloc.h"
+#include "base/error.h"
 #include "core/handover.h"
 #include "node/internal.h"
 
@@ -137,19 +140,20 @@ void fl_node__promise(struct fl_node *node, struct pending *p, const struct fl_r
     bool is_accepted = request->release.accepts_promise && p->link->takes_promises;
     struct fl_reply reply;
 
-    if (live == nullptr || p->is_unary || !(is_accepted || is_unheard(live)))
+    if (live == nullptr || p->is_unary)
         return;
-    /* Even if we make no promise, an earlier leader may have made one for this release. */
-    raise_to(&live->release_serial, p->batch);
-    raise_to(&node->promises.release_serial, p->batch);
+    p->is_promised = is_accepted && may_promise(node) && will_succeed(node, live, release) &&
+                     !fl_machine_hands_over(node->machine, release); /* a wait could time out */
+    /* An earlier leader may have promised the release of an unheard session. */
+    if (p->is_promised || is_unheard(live)) {
+        raise_to(&live->release_serial, p->batch);
+        raise_to(&node->promises.release_serial, p->batch);
+    }
     p->batch->has_inherited_release |= is_unheard(live);
-    if (!is_accepted || !may_promise(node) || !will_succeed(node, live, release))
+    if (!p->is_promised)
         return;
-    if (fl_machine_hands_over(node->machine, release))
-        return; /* a wait could time out before the commit */
     reply = fl_node__reply_to(node, p, FL_ANS_QUEUED);
     fl_node__send_reply(node, p->link, &reply);
-    p->is_promised = true;
 }
 
 void fl_node__promises_committed(struct fl_node *node, struct batch *batch)
@@ -183,6 +187,12 @@ struct scan {
     struct fl_list *waiting; /* the list of an unheard session, or of all; may be nullptr */
     uint64_t serial;         /* of the last batch with a release that the answer must reflect */
 };
+
+/* While the disks of a majority hang, no successor can help, and operators need their lists. */
+static bool is_stalled(const struct fl_node *node)
+{
+    return node->in_flight != nullptr && node->now_ms >= node->in_flight->proposed_ms + GRACE_MS;
+}
 
 static void scan_all(struct scan *scan)
 {
@@ -250,6 +260,22 @@ static void scan_acquire(struct scan *scan)
     } while (fl_part_next(&also, &part));
 }
 
+/* A watch that continues from an index only reports changes. */
+bool fl_node__shows_holds(const struct fl_request *request)
+{
+    return fl_call_has(request->type, FL_CALL_SHOWS_HOLDS) && !request->stale_ok &&
+           (request->type != FL_REQ_WATCH || request->watch.from_index == 0);
+}
+
+static bool is_about_one_name(const struct fl_request *request)
+{
+    if (request->type == FL_REQ_RELEASE)
+        return fl_session_id_is_none(request->session);
+    if (request->type == FL_REQ_WATCH)
+        return fl_node__shows_holds(request) && !request->is_prefix;
+    return request->type == FL_REQ_DESCRIBE || request->type == FL_REQ_FORCE_RELEASE;
+}
+
 /* Above all, a resume and a heartbeat are missing here: they must not depend on a disk. */
 static void scan_request(struct scan *scan)
 {
@@ -259,10 +285,9 @@ static void scan_request(struct scan *scan)
         scan_acquire(scan);
     else if (request->type == FL_REQ_END_SESSION)
         scan_session(scan, request->session);
-    else if (request->type == FL_REQ_DESCRIBE || request->type == FL_REQ_FORCE_RELEASE ||
-             (request->type == FL_REQ_RELEASE && fl_session_id_is_none(request->session)))
+    else if (is_about_one_name(request))
         scan_name(scan, request->name);
-    else if (fl_call_has(request->type, FL_CALL_SHOWS_HOLDS))
+    else if (fl_node__shows_holds(request) && !is_stalled(scan->node))
         scan_all(scan);
 }
 
@@ -302,16 +327,18 @@ static bool defer(struct link *link, const struct scan *scan)
         fl_node__batch_end_patience(node);
     }
     p = fl_node__hold_request(node, link, scan->request, list);
-    p->is_deferred_acquire = p->type == FL_REQ_ACQUIRE;
-    if (p->is_deferred_acquire)
-        fl_map_insert(&node->promises.acquires, hash_of(node, p), p);
+    if (p->type == FL_REQ_WATCH)
+        p->request_id = p->tag;
+    p->is_cancellable = p->type == FL_REQ_ACQUIRE || p->type == FL_REQ_WATCH;
+    if (p->is_cancellable)
+        fl_map_insert(&node->promises.cancellable, hash_of(node, p), p);
     return true;
 }
 
 void fl_node__promises_forget(struct fl_node *node, struct pending *p)
 {
-    fl_map_remove(&node->promises.acquires, hash_of(node, p), p);
-    p->is_deferred_acquire = false;
+    fl_map_remove(&node->promises.cancellable, hash_of(node, p), p);
+    p->is_cancellable = false;
 }
 
 bool fl_node__defer_for_quota(struct fl_node *node, struct link *link,
@@ -343,13 +370,32 @@ bool fl_node__defer_for_promises(struct fl_node *node, struct link *link,
     return defer(link, &scan);
 }
 
+/* The time for which an acquire was deferred counts towards its wait. */
+static void process(struct fl_node *node, struct pending *p)
+{
+    uint64_t waited_ms = node->now_ms - p->received_ms;
+    struct fl_buf frame = FL_BUF_INIT;
+    struct fl_request request;
+    uint32_t *wait_ms = &request.acquire.wait_ms;
+
+    if (p->type == FL_REQ_ACQUIRE &&
+        fl_request_decode(p->message, p->message_len, &request) == FL_OK && *wait_ms != 0) {
+        *wait_ms = *wait_ms > waited_ms ? (uint32_t)(*wait_ms - waited_ms) : 1;
+        fl_request_encode(&frame, &request);
+        free(p->message);
+        p->message = frame.data;
+        p->message_len = frame.len;
+    }
+    fl_node__process_pending(node, p);
+}
+
 /* A request waits for a batch only once, or a busy holder would starve it. */
 static void serve(struct fl_node *node, struct pending *p)
 {
     bool was_serving = node->promises.is_serving;
 
     node->promises.is_serving = true;
-    fl_node__process_pending(node, p);
+    process(node, p);
     node->promises.is_serving = was_serving;
 }
 
@@ -359,8 +405,8 @@ void fl_node__promises_before_cancel(struct fl_node *node, struct fl_session_id 
     const struct pending key = {.session = session, .request_id = request_id};
     struct pending *p;
 
-    while (node->promises.acquires.len != 0 &&
-           (p = fl_map_find(&node->promises.acquires, hash_of(node, &key), is_same_request,
+    while (node->promises.cancellable.len != 0 &&
+           (p = fl_map_find(&node->promises.cancellable, hash_of(node, &key), is_same_request,
                             &key)) != nullptr)
         serve(node, p);
 }
@@ -373,10 +419,18 @@ void fl_node__promises_flush(struct fl_node *node)
     while (node->now_ms >= promises->grace_until_ms &&
            (at = fl_list_first(&promises->unheard)) != nullptr)
         fl_node__promises_heard(node, FL_CONTAINER_OF(at, struct live_session, in_unheard));
+    if (is_stalled(node) && promises->stalled_serial != node->in_flight->serial) {
+        promises->stalled_serial = node->in_flight->serial;
+        FL_LIST_EACH(link, &node->batches)
+        {
+            fl_list_move_all(&promises->to_check,
+                             &FL_CONTAINER_OF(link, struct batch, in_node)->deferred);
+        }
+    }
     while ((at = fl_list_first(&promises->to_serve)) != nullptr)
         serve(node, FL_CONTAINER_OF(at, struct pending, in_place));
     while ((at = fl_list_first(&promises->to_check)) != nullptr)
-        fl_node__process_pending(node, FL_CONTAINER_OF(at, struct pending, in_place));
+        process(node, FL_CONTAINER_OF(at, struct pending, in_place));
 }
 
 uint64_t fl_node__promises_next_ms(const struct fl_node *node)

@@ -327,6 +327,56 @@ TEST_WITH(a_list_waits_for_all_promised_releases, struct rig *rig)
     assert_true(rig_has_reply(rig, tag, FL_ANS_OK));
 }
 
+static uint64_t list(struct rig *rig)
+{
+    return rig_call(rig, "", FL_REQ_LIST, RIG_MESSAGE(ListRequest, list_request, .prefix = ""));
+}
+
+TEST_WITH(no_read_waits_for_a_release_that_was_not_promised, struct rig *rig)
+{
+    uint64_t read;
+
+    rig_pass(rig, 200);
+    assert_false(is_promised(rig, release(rig)));
+    read = describe(rig, "a");
+    confirm(rig);
+    assert_int_equal(n_holders(rig, read), 1);
+}
+
+TEST_WITH(hung_disks_delay_a_list_for_only_a_second, struct rig *rig)
+{
+    uint64_t early, late, read;
+
+    assert_true(is_promised(rig, release(rig)));
+    early = list(rig);
+    read = describe(rig, "a");
+    rig_pass(rig, 900);
+    confirm(rig);
+    assert_null(rig_reply(rig, early));
+    rig_pass(rig, 200);
+    late = list(rig);
+    confirm(rig);
+    confirm(rig);
+    assert_true(rig_has_reply(rig, early, FL_ANS_OK) && rig_has_reply(rig, late, FL_ANS_OK));
+    assert_null(rig_reply(rig, read));
+}
+
+TEST_WITH(a_new_watch_waits_for_a_promised_release_unless_it_is_cancelled, struct rig *rig)
+{
+    const struct fl_request watch = {.type = FL_REQ_WATCH, .name = FL_STR("a")};
+    uint64_t kept, cancelled;
+
+    assert_true(is_promised(rig, release(rig)));
+    kept = rig_ask(rig, 2, watch);
+    cancelled = rig_ask(rig, 2, watch);
+    rig_ask(rig, 2, (struct fl_request){.type = FL_REQ_UNWATCH, .of_watch.tag = cancelled});
+    confirm(rig);
+    assert_null(rig_reply(rig, kept));
+    rig_live(rig, 50);
+    assert_true(rig_has_reply(rig, kept, FL_ANS_OK));
+    assert_true(rig_has_reply(rig, cancelled, FL_ANS_CANCELLED));
+}
+
 TEST_WITH(a_quota_does_not_count_a_promised_release, struct rig *rig)
 {
     uint64_t first, second;
@@ -454,6 +504,18 @@ TEST_WITH(a_request_that_precedes_the_leaders_first_commit_waits_too, struct rig
     rig_append_empty(rig);
     expect_deferred(rig, tag);
     expect_deferred(rig, read);
+}
+
+TEST_WITH(the_grace_period_does_not_lengthen_a_wait, struct rig *rig)
+{
+    uint64_t tag;
+
+    change_leader(rig);
+    tag = rig_acquire(rig, BOB, 1, "a", 3000);
+    rig_live(rig, 2900);
+    assert_null(rig_reply(rig, tag));
+    rig_live(rig, 200);
+    assert_true(rig_has_reply(rig, tag, FL_ANS_TIMED_OUT));
 }
 
 static uint64_t wait_as_newest(struct rig *rig, uint64_t session, uint32_t wait_ms)
