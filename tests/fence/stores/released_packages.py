@@ -73,4 +73,6 @@ class LastRelease(unittest.TestCase):
                   "tests/python", *PLAY, "node", "node", f"{PLAYERS}/node/player.js")
 
     def test_java(self):
+        for commit in released.commits():  # Its recipes read earlier manuals, and the copy has no git history.
+            released.source(commit)
         self.play("tests/frameworks/java/transactions.py", "boot4", "claim")
