@@ -83,6 +83,7 @@ cli_lib = static_library('fencelock-cli', kits, files(
     'teams/secret.c',
     'teams/team.c',
     'teams/team_edits.c',
+    'teams/team_end.c',
     'teams/team_folder.c',
     'teams/team_list.c',
 ),

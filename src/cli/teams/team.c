@@ -9,13 +9,14 @@
 #include "base/value.h"
 #include "cli/private_file.h"
 #include "cli/teams/team_edits.h"
+#include "cli/teams/team_end.h"
 #include "cli/teams/team_folder.h"
 #include "cli/teams/team_list.h"
 
 #define DEFAULT_RIGHTS (FL_RIGHT_ACQUIRE | FL_RIGHT_READ | FL_RIGHT_WATCH)
 
-enum verb { ADD, LIMIT, ROTATE, REMOVE, LS, N_VERBS };
-static const char *const verbs[N_VERBS] = {"add", "limit", "rotate", "remove", "ls"};
+enum verb { ADD, LIMIT, ROTATE, REMOVE, END, LS, N_VERBS };
+static const char *const verbs[N_VERBS] = {"add", "limit", "rotate", "remove", "end", "ls"};
 
 struct team_command {
     struct cli_common *common;
@@ -24,6 +25,7 @@ struct team_command {
     const char *name;
     struct cli_team_edit edit;
     struct cli_team_folder folder;
+    struct cli_team_end end;
     bool is_admin, has_no_secret;
     uint64_t days;
     char default_prefix[FL_IDENTITY_MAX + 2];
@@ -114,6 +116,12 @@ static const char *option_fault(const struct team_command *o)
         return "--secret is only for remove";
     if (o->edit.secret_id != NULL && strlen(o->edit.secret_id) != FL_SECRET_ID_SIZE - 1)
         return "--secret needs the ID of eight digits that \"fencelock team ls\" shows";
+    if (o->verb != END && (o->end.reason != NULL || o->end.by != NULL || o->end.is_confirmed))
+        return "--reason, --by and --yes are only for end";
+    if (o->end.is_confirmed && (o->end.reason == NULL || o->end.reason[0] == '\0'))
+        return "missing option: --reason, for the audit log and the team's clients";
+    if (o->verb == END && o->port.arguments != NULL)
+        return "end needs an administrator's secret or certificate, and not a node's settings";
     if (o->is_admin && has_rule)
         return "--admin gives all rights on all names, so it needs neither --prefix nor --rights";
     if (o->folder.path != NULL && (o->has_no_secret || (o->verb != ADD && o->verb != ROTATE)))
@@ -157,7 +165,8 @@ static bool read_arguments(struct team_command *o, int argc, char **argv)
         o->verb++;
     o->name = optind < argc ? argv[optind++] : NULL;
     if (o->verb == N_VERBS)
-        cli_usage_error(common, "missing or unknown command: use add, limit, rotate, remove or ls");
+        cli_usage_error(common,
+                        "missing or unknown command: use add, limit, rotate, remove, end or ls");
     else if (o->name == NULL && o->verb != LS)
         cli_usage_error(common, "missing argument: NAME");
     else if (o->verb == LIMIT && optind == argc)
@@ -205,7 +214,8 @@ static void report_remains(const struct team_command *o)
         cli_error("any leases of the team stay until they end: see \"fencelock sessions\"");
     else if (n_leases != 0)
         cli_error("the team still has %zu lease%s. A lease stays until it ends: see \"fencelock "
-                  "sessions\", and free it with \"fencelock force-release\"",
+                  "sessions\", and free it with \"fencelock force-release\" or \"fencelock team "
+                  "end\"",
                   n_leases, n_leases == 1 ? "" : "s");
     if (o->edit.has_more_rights)
         cli_error("a pattern in the rules still matches \"%s\", so a certificate with that name "
@@ -229,6 +239,8 @@ static int run_verb(struct team_command *o)
         return code;
     if (o->verb == LS)
         return cli_list_teams(o->common, o->name);
+    if (o->verb == END)
+        return cli_end_team(o->common, o->name, &o->end);
     if (has_secret) {
         cli_secret_init(&secret, o->name, o->days);
         secret.is_stored = o->folder.path != NULL;
@@ -262,12 +274,19 @@ static int run_verb(struct team_command *o)
 static int team(struct cli_common *common, int argc, char **argv)
 {
     struct team_command o = {.common = common};
-    const struct cli_option options[] = {
-        {"prefix", take_prefix, &o.edit},     {"rights", take_rights, &o.edit.rights},
-        {"admin", cli_flag, &o.is_admin},     {"no-secret", cli_flag, &o.has_no_secret},
-        {"days", cli_u64, &o.days, 1, 36500}, {"secret", cli_text, &o.edit.secret_id},
-        {"folder", cli_path, &o.folder.path}, {"deployed-at", cli_path, &o.folder.deployed_at},
-        CLI_PEER_PORT_OPTIONS(&o.port),       {0}};
+    const struct cli_option options[] = {{"prefix", take_prefix, &o.edit},
+                                         {"rights", take_rights, &o.edit.rights},
+                                         {"admin", cli_flag, &o.is_admin},
+                                         {"no-secret", cli_flag, &o.has_no_secret},
+                                         {"days", cli_u64, &o.days, 1, 36500},
+                                         {"secret", cli_text, &o.edit.secret_id},
+                                         {"folder", cli_path, &o.folder.path},
+                                         {"deployed-at", cli_path, &o.folder.deployed_at},
+                                         {"reason", cli_text, &o.end.reason},
+                                         {"by", cli_text, &o.end.by},
+                                         {"yes", cli_flag, &o.end.is_confirmed},
+                                         CLI_PEER_PORT_OPTIONS(&o.port),
+                                         {0}};
     int code = cli_parse(common, argc, argv, options) && read_arguments(&o, argc, argv)
                    ? run_verb(&o)
                    : common->exit_code;
@@ -279,46 +298,53 @@ static int team(struct cli_common *common, int argc, char **argv)
 const struct cli_command cli_team = {
     .name = "team",
     .summary = "add, limit, list or remove teams, and rotate their secrets",
-    .help =
-        "Usage: fencelock team add NAME [LIMIT...] [OPTIONS]\n"
-        "       fencelock team limit NAME LIMIT... [OPTIONS]\n"
-        "       fencelock team rotate NAME [OPTIONS]\n"
-        "       fencelock team remove NAME [OPTIONS]\n"
-        "       fencelock team ls [NAME] [OPTIONS]\n"
-        "\n"
-        "A team is an identity with its rights, secrets and limits. A change takes effect\n"
-        "on all nodes and gateways, and needs the rule \"all *\".\n"
-        "\n"
-        "  add       lets NAME use the locks under NAME/, and prints its secret once\n"
-        "  limit     changes limits. The NAME '*' is the default of each client\n"
-        "  rotate    prints another secret. The old ones work until you remove them\n"
-        "  remove    removes the team, or one secret. Jobs that use it lose their locks\n"
-        "  ls        shows the use of each limit, and each secret's expiry and last use\n"
-        "\n"
-        "LIMIT is KEY=N. The keys are sessions, holds, waits and watches, and acquires\n"
-        "and queries per second at each gateway. 0 means no limit, and KEY=default\n"
-        "removes the team's own limit.\n"
-        "\n"
-        "Options:\n"
-        "  --prefix PREFIX            add: the team's locks, instead of NAME/. You can\n"
-        "                             repeat it. '*' means all names\n"
-        "  --rights RIGHT,...         add: any of acquire, read, watch, force and admin\n"
-        "                             (default acquire,read,watch)\n"
-        "  --admin                    add: all rights on all names\n"
-        "  --no-secret                add: the team has a client certificate instead\n"
-        "  --days N                   add, rotate: the secret expires after N days\n"
-        "                             (default: never)\n"
-        "  --folder DIR               add, rotate: write the secret to a new folder, with\n"
-        "                             the CA, the variables (fencelock.env) and a\n"
-        "                             client.conf for the team's application\n"
-        "  --deployed-at PATH         with --folder: where the application will find the\n"
-        "                             folder, if you copy it elsewhere\n"
-        "  --secret ID                remove: only this secret\n" CLI_PEER_PORT_HELP CLI_COMMON_HELP
-        "\n"
-        "Examples:\n"
-        "  fencelock team add payments holds=5000 --days 90 > payments.secret\n"
-        "  fencelock team add reports --folder reports --deployed-at /etc/reports\n"
-        "  fencelock team limit '*' holds=10000\n"
-        "  fencelock team remove payments --secret 9f86d081\n",
+    .help = "Usage: fencelock team add NAME [LIMIT...] [OPTIONS]\n"
+            "       fencelock team limit NAME LIMIT... [OPTIONS]\n"
+            "       fencelock team rotate NAME [OPTIONS]\n"
+            "       fencelock team remove NAME [OPTIONS]\n"
+            "       fencelock team end NAME [--reason TEXT --yes] [OPTIONS]\n"
+            "       fencelock team ls [NAME] [OPTIONS]\n"
+            "\n"
+            "A team is an identity with its rights, secrets and limits. A change takes effect\n"
+            "on all nodes and gateways, and needs the rule \"all *\".\n"
+            "\n"
+            "  add       lets NAME use the locks under NAME/, and prints its secret once\n"
+            "  limit     changes limits. The NAME '*' is the default of each client\n"
+            "  rotate    prints another secret. The old ones work until you remove them\n"
+            "  remove    removes the team, or one secret. Jobs that use it lose their locks\n"
+            "  end       counts the team's sessions and leases. With --yes, ends them all and\n"
+            "            releases their locks. The holders of leases are not notified\n"
+            "  ls        shows each team's connections, its use of each limit, and each\n"
+            "            secret's expiry and last use\n"
+            "\n"
+            "LIMIT is KEY=N. The keys are sessions, holds, waits and watches, and acquires\n"
+            "and queries per second at each gateway. 0 means no limit, and KEY=default\n"
+            "removes the team's own limit.\n"
+            "\n"
+            "Options:\n"
+            "  --prefix PREFIX            add: the team's locks, instead of NAME/. You can\n"
+            "                             repeat it. '*' means all names\n"
+            "  --rights RIGHT,...         add: any of acquire, read, watch, force and admin\n"
+            "                             (default acquire,read,watch)\n"
+            "  --admin                    add: all rights on all names\n"
+            "  --no-secret                add: the team has a client certificate instead\n"
+            "  --days N                   add, rotate: the secret expires after N days\n"
+            "                             (default: never)\n"
+            "  --folder DIR               add, rotate: write the secret to a new folder, with\n"
+            "                             the CA, the variables (fencelock.env) and a\n"
+            "                             client.conf for the team's application\n"
+            "  --deployed-at PATH         with --folder: where the application will find the\n"
+            "                             folder, if you copy it elsewhere\n"
+            "  --secret ID                remove: only this secret\n"
+            "  --yes                      end: end them, instead of only counting them\n"
+            "  --reason TEXT              end: for the audit log and the team's clients\n"
+            "  --by TEXT                  end: your name (default "
+            "USER@HOST)\n" CLI_PEER_PORT_HELP CLI_COMMON_HELP "\n"
+            "Examples:\n"
+            "  fencelock team add payments holds=5000 --days 90 > payments.secret\n"
+            "  fencelock team add reports --folder reports --deployed-at /etc/reports\n"
+            "  fencelock team limit '*' holds=10000\n"
+            "  fencelock team remove payments --secret 9f86d081\n"
+            "  fencelock team end payments --reason 'leaks leases' --yes\n",
     .run = team,
 };
