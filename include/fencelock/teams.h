@@ -40,6 +40,9 @@ struct fl_team_item {
     struct fl_team_use *uses;
     struct fl_team_secret *secrets;
     size_t n_uses, n_secrets;
+    uint64_t connections, memory_bytes;
+    char *const *shortages;
+    size_t n_shortages;
 };
 struct fl_team_listing {
     struct fl_team_item *items;

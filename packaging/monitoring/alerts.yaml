@@ -412,6 +412,16 @@ groups:
           description: At the limit, the team's new requests are refused.
           runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-team-is-near-a-limit
 
+      - alert: FencelockTeamRefused
+        expr: max by (job, identity, resource) (max_over_time(fencelock_team_shortage[2m])) == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.identity }} has used up its share of the {{ $labels.resource }}'
+          description: The team may be leaking. Its new sessions or locks are refused, and other teams are served.
+          verdict: TEAM_REFUSED
+          runbook_url: file:///usr/share/doc/fencelockd/runbook.md#a-team-has-used-up-its-share
+
       - alert: FencelockTeamSecretExpires
         expr: max by (job, identity) (fencelock_team_secret_expiry_seconds) - time() < 14 * 86400
         for: 5m

@@ -320,6 +320,7 @@ tests:
       - {series: 'fencelock_team_secret_expiry_seconds{job="a", identity="late", secret="1"}', values: '86400x70'}
       - {series: 'fencelock_team_secret_expiry_seconds{job="a", identity="rotated", secret="2"}', values: '86400x70'}
       - {series: 'fencelock_team_secret_expiry_seconds{job="a", identity="rotated", secret="3"}', values: '9000000x70'}
+      - {series: 'fencelock_team_shortage{job="a", identity="leaky", resource="memory"}', values: '1x20 stale'}
       - {series: 'fencelock_settings_differing{job="rollout", instance="1"}', values: '1x20 0x50'}
       - {series: 'fencelock_settings_differing{job="forgotten", instance="1"}', values: '1x70'}
     promql_expr_test:
@@ -327,6 +328,7 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="FencelockTeamNearLimit", job="a"}', value: 1}
+          - {labels: '{alertname="FencelockTeamRefused", job="a"}', value: 1}
           - {labels: '{alertname="FencelockTeamSecretExpires", job="a"}', value: 1}
       - expr: *firing
         eval_time: 65m

@@ -37,6 +37,7 @@ struct extra *fl_extra_add(struct fl_machine *m, fl_handle claim, struct fl_str 
     fl_map_insert(&m->extras, fl_hash_mix64(claim), extra);
     fl_claim_at(m, claim)->has_extra = 1;
     m->other_memory += memory_of(extra);
+    fl_usage_charge(fl_claim_session(m, fl_claim_at(m, claim)), (int64_t)memory_of(extra));
     return extra;
 }
 
@@ -54,6 +55,7 @@ struct extra *fl_extra_take(struct fl_machine *m, fl_handle claim)
     fl_map_remove(&m->extras, fl_hash_mix64(claim), extra);
     fl_claim_at(m, claim)->has_extra = 0;
     m->other_memory -= memory_of(extra);
+    fl_usage_charge(fl_claim_session(m, fl_claim_at(m, claim)), -(int64_t)memory_of(extra));
     return extra;
 }
 

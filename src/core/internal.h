@@ -160,7 +160,8 @@ struct client_usage {
     struct fl_usage usage;
     uint32_t n_users; /* sessions, leases and owners of blocks */
     uint32_t n_leases;
-    bool is_proven; /* an authenticated identity; otherwise a self-declared client name */
+    uint64_t charged_bytes; /* the sum over its sessions */
+    bool is_proven;         /* an authenticated identity; otherwise a self-declared client name */
     uint8_t name_len;
     char name[];
 };
@@ -188,6 +189,7 @@ struct session {
     struct due *due;                   /* of a lease: it runs out, or is forgotten; owned */
     struct due *detached;              /* of a lease without a call (I14); owned; may be NULL */
     struct client_usage *client_usage; /* NULL: dead */
+    uint64_t charged_bytes;            /* see fl_usage_charge() */
     struct fl_list in_list;            /* live or dead */
     /* A ring of the last FL_REQUESTS_REMEMBERED; grows when needed. */
     struct finished *finished; /* owned */
@@ -680,6 +682,15 @@ void fl_usage_ended(struct fl_machine *m, struct session *session);
 void fl_usage__count_name(struct fl_machine *m, fl_handle lock, bool is_wait, int by);
 void fl_usage_deinit(struct fl_machine *m);
 
+/* Counts the memory that varies between sessions: names, values and remembered requests. */
+static inline void fl_usage_charge(struct session *session, int64_t bytes)
+{
+    if (session->client_usage == NULL)
+        return;
+    session->charged_bytes += (uint64_t)bytes;
+    session->client_usage->charged_bytes += (uint64_t)bytes;
+}
+
 /* Adds (1) or removes (-1) a hold or a wait. */
 static inline void fl_usage_count(struct fl_machine *m, struct session *session, fl_handle lock,
                                   bool is_wait, int by)
@@ -689,6 +700,7 @@ static inline void fl_usage_count(struct fl_machine *m, struct session *session,
     if (client_usage != NULL)
         *(is_wait ? &client_usage->usage.waits : &client_usage->usage.holds) +=
             (uint64_t)(int64_t)by;
+    fl_usage_charge(session, by * fl_lock_at(m, lock)->name_len);
     if (m->prefixes.n != 0)
         fl_usage__count_name(m, lock, is_wait, by);
 }

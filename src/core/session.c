@@ -211,8 +211,10 @@ void fl_session_remember(struct fl_machine *m, struct session *session,
         if (session->n_finished == session->finished_capacity) {
             uint32_t capacity =
                 session->finished_capacity == 0 ? 1 : session->finished_capacity * 2;
+            size_t added = (capacity - session->finished_capacity) * sizeof *session->finished;
 
-            m->other_memory += (capacity - session->finished_capacity) * sizeof *session->finished;
+            m->other_memory += added;
+            fl_usage_charge(session, (int64_t)added);
             session->finished =
                 fl_xrealloc(session->finished, capacity * sizeof *session->finished);
             session->finished_capacity = capacity;

@@ -69,6 +69,7 @@ void fl_usage_began(struct fl_machine *m, struct session *session)
         fl_usage_ref(m, fl_user_of(fl_session_owner(session), fl_session_client(session)));
     session->client_usage->usage.sessions += !session->is_lease;
     session->client_usage->n_leases += session->is_lease;
+    fl_usage_charge(session, session->client_len + session->owner_len);
 }
 
 void fl_usage_ended(struct fl_machine *m, struct session *session)
@@ -78,6 +79,7 @@ void fl_usage_ended(struct fl_machine *m, struct session *session)
     session->client_usage = NULL;
     client_usage->usage.holds -= session->n_holds + session->n_promised;
     client_usage->usage.waits -= session->n_waits;
+    client_usage->charged_bytes -= session->charged_bytes;
     client_usage->usage.sessions -= !session->is_lease;
     client_usage->n_leases -= session->is_lease;
     fl_usage_unref(m, client_usage);
@@ -96,6 +98,21 @@ uint32_t fl_machine_client_lease_ids(const struct fl_machine *m, struct fl_user 
     const struct client_usage *client_usage = account_of(m, &client);
 
     return client_usage != NULL ? client_usage->n_leases : 0;
+}
+
+/* A record's part of the indexes, and the allocator's overhead. */
+#define OVERHEAD_BYTES 48
+
+uint64_t fl_machine_client_memory(const struct fl_machine *m, struct fl_user client)
+{
+    const struct client_usage *of = account_of(m, &client);
+
+    if (of == NULL)
+        return 0;
+    return of->charged_bytes +
+           of->n_users * (sizeof(struct session) + sizeof(struct due) + 2 * OVERHEAD_BYTES) +
+           of->usage.holds * (sizeof(struct claim) + sizeof(struct lock) + OVERHEAD_BYTES) +
+           of->usage.waits * (sizeof(struct claim) + sizeof(struct due) + OVERHEAD_BYTES);
 }
 
 /* --- Prefixes --- */

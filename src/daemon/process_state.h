@@ -12,6 +12,7 @@
 #include "net/loop.h"
 #include "net/mailbox.h"
 #include "net/roster.h"
+#include "net/shares.h"
 #include "raft/driver.h"
 #include "recovery/confirmation.h"
 
@@ -40,6 +41,7 @@ struct gateway_thread {
     pthread_t pthread;
     struct fl_loop *loop;
     struct fl_roster *roster;
+    struct fl_shares shares;
     struct fl_wake new_tls_files;
     struct fl_gateway *gateway;
     char operator_secret[FL_SECRET_SIZE]; /* only with --access-gateway */

@@ -54,6 +54,8 @@ static void gateway_thread_close(struct gateway_thread *thread)
     fl_timer_clear(thread->loop, &thread->after_removal);
     fl_timer_clear(thread->loop, &thread->search);
     fl_roster_free(thread->roster);
+    fl_loop_set_shares(thread->loop, NULL);
+    fl_shares_deinit(&thread->shares);
     fl_site_free(thread->site);
     fl_gateway_free(thread->gateway);
     fl_settings_unref(thread->now);

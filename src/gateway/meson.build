@@ -62,6 +62,7 @@ gateway_served = files(
     'record_list.c',
     'redis_setting.c',
     'rules.c',
+    'shares.c',
     'stream.c',
     'survey.c',
     'team_meter.c',

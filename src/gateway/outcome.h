@@ -59,8 +59,8 @@
       "the cluster's disks are full: new locks are refused, releases still work. Free space on "   \
       "the nodes, then retry")                                                                     \
     X(MEMORY_FULL, RESOURCE_EXHAUSTED,                                                             \
-      "the leader, or too many voters, are short of memory: new locks are refused, releases "      \
-      "still work. `fencelock status` shows the nodes and what to do")                             \
+      "the leader, or too many voters, are short of memory: new locks are refused, the largest "   \
+      "team's first. Releases still work. `fencelock status` shows the cause and what to do")      \
     X(STATES_DIFFER, RESOURCE_EXHAUSTED,                                                           \
       "the nodes have different lock states: new locks are refused, releases still work. Check "   \
       "the nodes' logs")                                                                           \

@@ -526,9 +526,9 @@ const char *fl_http_identity(const struct fl_http_exchange *x)
     return fl_conn_identity(FL_CONTAINER_OF(x, const struct fl_http_connection, exchange)->conn);
 }
 
-void fl_http_trust(struct fl_http_exchange *x)
+void fl_http_trust(struct fl_http_exchange *x, struct fl_str identity)
 {
-    fl_conn_trust(connection_of(x)->conn);
+    fl_conn_trust_team(connection_of(x)->conn, identity);
 }
 
 void fl_http_on_gone(struct fl_http_exchange *x, void (*gone)(void *data), void *data)
@@ -766,12 +766,24 @@ static void on_notice(struct fl_conn *conn, void *ctx)
         c->exchange.leaving(c->exchange.data);
 }
 
+/* To the client, this looks like the idle timeout. */
+static bool close_if_idle(struct fl_conn *conn, void *ctx)
+{
+    const struct fl_http_connection *c = ctx;
+
+    if (c->phase != FL_HTTP_READING || c->has_started || fl_conn_queued(conn) != 0)
+        return false;
+    fl_conn_close_gently(conn, "it is idle, and its team has used up its share");
+    return true;
+}
+
 static const struct fl_conn_handler handler = {
     .on_read = on_read,
     .on_turn_end = on_turn_end,
     .on_drained = on_drained,
     .get_usage = connection_usage,
     .on_notice = on_notice,
+    .close_if_idle = close_if_idle,
     .on_close = on_close,
 };
 

@@ -65,7 +65,7 @@ const char *fl_http_peer(const struct fl_http_exchange *x);
 /* The identity in the client's certificate (fl_conn_identity); NULL: no certificate. */
 const char *fl_http_identity(const struct fl_http_exchange *x);
 /* The client sent a valid credential (fl_conn_trust). */
-void fl_http_trust(struct fl_http_exchange *x);
+void fl_http_trust(struct fl_http_exchange *x, struct fl_str identity);
 /* Sets a callback for a client that disconnects before the response. It is never called after
  * fl_http_reply() or fl_http_stream_end(). NULL removes it. */
 void fl_http_on_gone(struct fl_http_exchange *x, void (*gone)(void *data), void *data);

@@ -360,7 +360,7 @@ static bool authenticate(struct fl_site *site, struct fl_http_exchange *x,
     if (fl_gateway_identify(site->gateway, fl_http_peer(x), fl_http_identity(x),
                             fl_http_request(x)->authorization, ret_caller, &outcome)) {
         if (fl_gateway_has_valid_credential(site->gateway, ret_caller))
-            fl_http_trust(x);
+            fl_http_trust(x, ret_caller->identity);
         return true;
     }
     reply_error(x, &outcome.status);

@@ -31,8 +31,11 @@ struct fl_budget_entry {
     size_t bytes;
     struct fl_list of_host;
     uint16_t host;
-    bool was_busy;      /* it has had a request */
-    bool may_be_probe;  /* set by the owner: its port answers health checks */
+    bool was_busy;     /* it has had a request */
+    bool may_be_probe; /* set by the owner: its port answers health checks */
+    /* Set by the owner: teams use nearly all descriptors, and the largest one makes room if this
+     * connection authenticates (net/shares.h). */
+    bool may_displace;
     bool is_in_reserve; /* its descriptor */
 };
 
@@ -58,6 +61,8 @@ struct fl_budget {
 
 void fl_budget_init(struct fl_budget *budget);
 void fl_budget_deinit(struct fl_budget *budget);
+/* How many descriptors are reserved, if the process may open `limit`. */
+uint64_t fl_budget_reserve(const struct fl_budget *budget, uint64_t limit);
 /* Adds an accepted connection. This may evict it or another one. FL_E_NOMEM: not added. */
 int fl_budget_enter(struct fl_budget *budget, struct fl_budget_entry *entry, int fd,
                     const struct sockaddr *host, uint64_t now_ms);

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/str.h"
 #include "net/loop.h"
 #include "net/tls/tls.h"
 
@@ -29,6 +30,10 @@ struct fl_conn_handler {
     /* The connection will be closed soon (net/roster.h): tell the client to open another. Only the
      * handlers of clients' connections have this. */
     void (*on_notice)(struct fl_conn *c, void *ctx);
+    /* The connection's team must make room (net/shares.h). If the connection has no request, closes
+     * it so that the client reconnects for its next one, and returns true. Required with
+     * on_notice. */
+    bool (*close_if_idle)(struct fl_conn *c, void *ctx);
     /* The last callback, called exactly once, also if connecting failed, and never from inside
      * another function of the connection. `error` is FL_E_*. May be NULL in a listener's handler.
      */
@@ -81,6 +86,10 @@ bool fl_conn_has_connected(const struct fl_conn *c);
 /* The peer is authenticated: removes the connection from the limit of net/budget.h. Not needed
  * after a trusted certificate. */
 void fl_conn_trust(struct fl_conn *c);
+/* The client has sent this team's secret: trusts the connection, and counts it for the team instead
+ * of for its certificate. A connection with the secrets of several teams comes from a proxy, and
+ * counts for none of them. */
+void fl_conn_trust_team(struct fl_conn *c, struct fl_str identity);
 
 /* Copies the data, and sends it at the end of the turn. FL_E_NOMEM, FL_E_CLOSED: nothing was
  * written. */

@@ -43,6 +43,11 @@ struct fl_roster;
 struct fl_roster *fl_loop_roster(const struct fl_loop *loop);
 void fl_loop_set_roster(struct fl_loop *loop, struct fl_roster *roster);
 
+/* The teams' shares of the loop's connections (net/shares.h); NULL: teams are not limited. */
+struct fl_shares;
+struct fl_shares *fl_loop_shares(const struct fl_loop *loop);
+void fl_loop_set_shares(struct fl_loop *loop, struct fl_shares *shares);
+
 /* Embedded in its owner. Only the heap's array is allocated. */
 struct fl_timer {
     struct fl_heap_node node;

@@ -11,6 +11,7 @@ net_lib = static_library('fencelock-net', files(
     'mailbox.c',
     'peer_tls.c',
     'roster.c',
+    'shares.c',
     'system.c',
     'tls/chain.c',
     'tls/pem.c',

@@ -36,6 +36,7 @@ node_sources = files(
     'requests.c',
     'rounds.c',
     'settings_reports.c',
+    'shortages.c',
     'teams.c',
     'tenure.c',
     'watch.c',

@@ -51,6 +51,7 @@
 
 #include "admin.pb-c.h"
 #include "base/arena.h"
+#include "base/share.h"
 #include "core/machine.h"
 #include "identity/identity.h"
 #include "node/quotas.h"
@@ -197,6 +198,8 @@ void fl_node_set_commit_interval(struct fl_node *node, uint32_t ms);
 /* Refuse requests that add sessions or locks with this status (DISK_FULL, MEMORY_FULL,
  * STATES_DIFFER); releases and expiries still work. ANSWER (default): no refusal. */
 void fl_node_set_refusal(struct fl_node *node, enum fl_reply_status refusal);
+/* The memory that teams may still use during MEMORY_FULL, each up to its share. Default: none. */
+void fl_node_set_memory_room(struct fl_node *node, struct fl_room room);
 
 /* Steps the node's part in deciding whether its cluster may grant. The node fills in the cluster ID
  * and the table of a tick, and obeys the result. The caller carries out the effects. */

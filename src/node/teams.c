@@ -181,6 +181,7 @@ static void add_teams(const struct fl_node *node, struct fl_arena *arena,
 
         row->identity = fl_arena_text(arena, team->who);
         add_uses(node, arena, team, row);
+        fl_node__describe_shares(node, arena, row);
         for (size_t i = 0; i < team->n_secrets; i++)
             add_secret(node, arena, &team->secrets[i], row);
         response->teams[response->n_teams++] = row;

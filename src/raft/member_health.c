@@ -237,6 +237,28 @@ void fl_member__choose_level(struct fl_member *m)
     use_level(m, fl_gossip_look(&m->gossip, m->now_ms, m->now_ms, members.at, members.n).level);
 }
 
+/* MEMORY_FULL can hide other reasons for a refusal, which allow no exception. If it is the other
+ * voters that are short, we assume that they have the same reserve as we do. */
+static struct fl_room room_for_teams(const struct fl_member *m,
+                                     const struct fl_member_info *members, unsigned n)
+{
+    unsigned n_voters = 0, n_full = 0;
+    struct fl_room room;
+
+    for (unsigned i = 0; i < n; i++) {
+        if (members[i].role != FL_MEMBER_VOTER)
+            continue;
+        n_voters++;
+        n_full += fl_gossip_news_of(&m->gossip, members[i].id).is_full;
+    }
+    if (m->refusal != FL_REPLY_MEMORY_FULL || m->states_differ ||
+        n_voters - n_full <= n_voters / 2 || m->ops->memory_room == NULL)
+        return (struct fl_room){0};
+    room = m->ops->memory_room(m->ctx);
+    room.free = room.free < 0 ? room.free : 0;
+    return room;
+}
+
 static void apply_gossip(struct fl_member *m, const struct fl_member_info *members, unsigned n)
 {
     struct fl_gossip_view view =
@@ -255,6 +277,7 @@ static void apply_gossip(struct fl_member *m, const struct fl_member_info *membe
                  : m->states_differ                                ? FL_REPLY_STATES_DIFFER
                                                                    : FL_REPLY_ANSWER;
     fl_node_set_refusal(m->node, m->refusal);
+    fl_node_set_memory_room(m->node, room_for_teams(m, members, n));
     m->membership.level = fl_machine_level(fl_node_machine(m->node));
     use_level(m, view.level);
     fl_member__allow_promises(m);

@@ -12,6 +12,8 @@
 /* Keep free: this part of what the process uses, plus a fixed amount. */
 #define RESERVE_PART  4
 #define RESERVE_BYTES (UINT64_C(16) << 20)
+/* Counts as free if the system does not say. */
+#define UNKNOWN_BYTES (UINT64_C(1) << 50)
 
 /* The plan in docs/operations/cluster.md, with the reserve. The log in memory reaches 2.4 times
  * `snapshot_bytes`. The rest is for the history, the changes for watches, and the program. */
@@ -126,17 +128,37 @@ static uint64_t reusable_bytes(void)
 #endif
 }
 
-bool fl_memory_is_short(void)
+/* The reserve is `part` of what the process uses, or 0, plus RESERVE_BYTES. */
+static struct fl_room room_with_reserve(unsigned part, uint64_t enough)
 {
     uint64_t used = kib_in("/proc/self/status", "VmRSS:");
-    uint64_t reserve = used / RESERVE_PART + RESERVE_BYTES;
+    uint64_t reserve = (part != 0 ? used / part : 0) + RESERVE_BYTES;
     uint64_t left = least(kib_in("/proc/meminfo", "MemAvailable:"), least_of_groups(left_of_group));
 
     left = least(left, left_of_rlimit(RLIMIT_DATA, "VmData:"));
     left = least(left, left_of_rlimit(RLIMIT_AS, "VmSize:"));
+    if (used == UINT64_MAX || left > UNKNOWN_BYTES)
+        return (struct fl_room){.free = UNKNOWN_BYTES};
     /* The allocator can reuse freed memory. Computing that is slow, so it is done only when memory
      * looks short. */
-    return used != UINT64_MAX && left < reserve && left + reusable_bytes() < reserve;
+    if (left < reserve + enough)
+        left += reusable_bytes();
+    return (struct fl_room){(int64_t)left - (int64_t)reserve, (int64_t)reserve / 2};
+}
+
+struct fl_room fl_memory_room_of_node(uint64_t enough)
+{
+    return room_with_reserve(RESERVE_PART, enough);
+}
+
+struct fl_room fl_memory_room_of_gateway(uint64_t enough)
+{
+    return room_with_reserve(0, enough);
+}
+
+bool fl_memory_is_short(void)
+{
+    return fl_memory_room_of_node(0).free < 0;
 }
 
 static void warn_if_below(uint64_t planned_mib, uint64_t limit, const char *source)

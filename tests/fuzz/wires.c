@@ -319,6 +319,10 @@ void fl_conn_trust(struct fl_conn *c)
     (void)c;
 }
 
+void fl_conn_trust_team(struct fl_conn *, struct fl_str)
+{
+}
+
 void fl_conn_set_deadline(struct fl_conn *c, unsigned after_ms)
 {
     (void)c, (void)after_ms;

@@ -43,6 +43,7 @@ class NeedsAnOperator(unittest.TestCase):
         ("DISK_HANGS", "node_disk_hangs", 1, "a disk hangs"),
         ("SNAPSHOT_FAILS", "node_snapshot_fails", 1, "a snapshot fails"),
         ("MEMORY_FULL", "node_memory_full", 1, "memory is full"),
+        ("TEAM_REFUSED", "team_shortage", 1, "a team is refused"),
         ("ZONES", "zone_warning", 1, "zones"),
         ("MOVE_OPEN", "placement_moving", 1, "a move between clusters is unfinished"),
         ("REDIS_DOWN", "fast_server_ready", 0, "Redis is down"),

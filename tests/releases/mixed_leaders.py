@@ -1,6 +1,8 @@
 """Transfers of leadership during an upgrade from the last release."""
+import resource
 import unittest
 
+from cluster.teams.leaking import Leaking
 from releases import released
 from rig import TOOL, Bed, Server, wait_for
 from rig.calls import error_of
@@ -61,6 +63,29 @@ class MixedLeaders(unittest.TestCase):
                 self.take("job/after")
                 watch.await_log("job/after")
                 self.assertEqual(watch.log().count("job/before"), 2)
+
+
+class MixedShares(Leaking):
+    def prepare(self, *options):
+        super().prepare(*options)
+        self.bed.programs = dict.fromkeys([OLD, OTHER_OLD], f"{released.build(released.last())}/bin/fencelockd")
+
+    make_leader = MixedLeaders.make_leader
+
+    def test_a_new_node_stops_a_leak_under_either_leader(self):
+        self.start_teams()
+        resource.prlimit(self.bed.nodes[NEW].process.pid, resource.RLIMIT_NOFILE, (160, 160))
+        self.make_leader(OLD)
+        while self.connect("leaky", NEW).open_session():
+            pass
+        self.take_small_locks(node=NEW)
+        self.assertIn('team "leaky"', wait_for(lambda: self.refused_teams(nodes=[NEW]), "the shortage")[0])
+        self.assertEqual(self.team("leaky")["connections"], 0, "the old leader knows none")
+        self.make_leader(NEW)
+        wait_for(lambda: self.team("leaky", nodes=[OLD])["shortages"], "the shortage through an old gateway")
+        self.tool("team", "end", "leaky", "--yes", "--reason=leak", nodes=[OLD])
+        self.assertEqual(self.team("leaky")["uses"]["sessions"]["used"], 0)
+        self.assertNotIn("invalid request", self.bed.log(OLD))
 
 
 if __name__ == "__main__":

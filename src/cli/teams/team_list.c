@@ -12,11 +12,14 @@
 
 #include "core/access.h"
 
+/* The table shows a team's memory from this size on. */
+#define SHOWN_BYTES_MIN (1024 * 1024)
+
 /* ---- As JSON ---- */
 
 static json_t *team_json(const struct fl_team_item *team)
 {
-    json_t *uses = json_object(), *secrets = json_array();
+    json_t *uses = json_object(), *secrets = json_array(), *shortages = json_array();
 
     for (const struct fl_team_use *use = team->uses; use != team->uses + team->n_uses; use++)
         json_object_set_new(uses, use->name,
@@ -28,8 +31,11 @@ static json_t *team_json(const struct fl_team_item *team)
                                         (json_int_t)s->expires_unix_s, "was_used", s->was_used,
                                         "unused_for_ms", (json_int_t)s->unused_for_ms, "address",
                                         s->address));
-    return json_pack("{s:s, s:o, s:o}", "identity", team->identity, "uses", uses, "secrets",
-                     secrets);
+    for (size_t i = 0; i < team->n_shortages; i++)
+        json_array_append_new(shortages, json_string(team->shortages[i]));
+    return json_pack("{s:s, s:o, s:o, s:I, s:I, s:o}", "identity", team->identity, "uses", uses,
+                     "secrets", secrets, "connections", (json_int_t)team->connections,
+                     "memory_bytes", (json_int_t)team->memory_bytes, "shortages", shortages);
 }
 
 /* ---- As rows of the table: one for each secret, of which the first has the figures ---- */
@@ -47,6 +53,20 @@ static void add_uses(json_t *row, const struct fl_team_item *team)
         else if (i < FL_TEAM_ACQUIRES) /* a rate is measured only if it has a limit */
             json_object_set_new(row, key, json_integer((json_int_t)use->used));
     }
+}
+
+static void add_shares(json_t *row, const struct fl_team_item *team)
+{
+    char text[128] = "";
+
+    json_object_set_new(row, "connections", json_integer((json_int_t)team->connections));
+    if (team->memory_bytes >= SHOWN_BYTES_MIN)
+        json_object_set_new(row, "memory_bytes", json_integer((json_int_t)team->memory_bytes));
+    for (size_t i = 0; i < team->n_shortages; i++)
+        snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s", i != 0 ? "," : "",
+                 team->shortages[i]);
+    if (team->n_shortages != 0)
+        json_object_set_new(row, "shortages", json_string(text));
 }
 
 static json_t *expiry_json(uint64_t expires_s)
@@ -77,8 +97,10 @@ static void add_rows(json_t *rows, const struct fl_team_item *team)
     for (size_t i = 0; i == 0 || i < team->n_secrets; i++) {
         json_t *row = json_pack("{s:s}", "identity", team->identity);
 
-        if (i == 0)
+        if (i == 0) {
             add_uses(row, team);
+            add_shares(row, team);
+        }
         if (i < team->n_secrets)
             add_secret(row, &team->secrets[i]);
         json_array_append_new(rows, row);
@@ -92,6 +114,9 @@ static void print_table(const struct cli_common *common, const json_t *rows, boo
                                                 {"HOLDS", "used_holds"},
                                                 {"WAITS", "used_waits"},
                                                 {"WATCHES", "used_watches"},
+                                                {"CONNECTIONS", "connections"},
+                                                {"MEMORY", "memory_bytes"},
+                                                {"SHORT OF", "shortages"},
                                                 {"ACQUIRES/S", "used_acquires"},
                                                 {"QUERIES/S", "used_queries"},
                                                 {"SECRET", "secret"},

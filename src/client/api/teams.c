@@ -65,6 +65,10 @@ static void *copy_team(struct fl_team_item *to, const Fencelock__V1__ListTeamsRe
                        void *room)
 {
     *to = (struct fl_team_item){from->identity, room, .n_uses = from->n_uses, from->n_secrets};
+    to->connections = from->connections;
+    to->memory_bytes = from->memory_bytes;
+    to->shortages = from->shortages;
+    to->n_shortages = from->n_shortages;
     to->secrets = (struct fl_team_secret *)(to->uses + to->n_uses);
     for (size_t i = 0; i < from->n_uses; i++)
         to->uses[i] =

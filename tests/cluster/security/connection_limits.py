@@ -141,14 +141,15 @@ class Limits(Programs):
                          {who for who in clients if who[1] in ("certificate", "valid")})
 
     def test_authenticated_clients_are_refused_before_the_descriptors_run_out(self):
+        """Each client is a team of its own, so no team has to make room."""
         peer = free_address()
-        node = self.start(SMALL, peer=peer, access=[*OPEN, secret_line("app", "secret")])[0]
+        node = self.start(SMALL, peer=peer, access=[*OPEN, *(secret_line(f"app{i}", f"s{i}") for i in range(400))])[0]
         resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (200, 200))
-        request = PREFACE + call(("authorization", "Bearer secret"))
+        requests = (PREFACE + call(("authorization", f"Bearer s{i}")) for i in range(400))
         first = self.connect(node.grpc)
-        self.assertEqual(outcome(first, request), "answered")
+        self.assertEqual(outcome(first, next(requests)), "answered")
         admitted = []
-        while outcome(link := self.connect(node.grpc), request) == "answered":
+        while outcome(link := self.connect(node.grpc), next(requests)) == "answered":
             admitted.append(link)
         admitted[0].close()
         wait_for(lambda: len(os.listdir(f"/proc/{node.pid}/fd")) < 150, "a free descriptor")
@@ -158,7 +159,7 @@ class Limits(Programs):
             pair = [self.connect(node.grpc), self.connect(node.grpc)]
             node.cont()
             for link in reversed(pair):
-                outcome(link, request)
+                outcome(link, next(requests))
         node.await_log("refusing new connections: open connections have used up the file descriptors")
         self.assertLessEqual(len(os.listdir(f"/proc/{node.pid}/fd")), 200 - 35)
         for _ in range(30):  # more than the reserve has for them, so each must end with its answer
@@ -169,7 +170,7 @@ class Limits(Programs):
         gateway = self.enterContext(Daemon("--gateway", "--listen", free_address(), "--peer", f"1={peer}",
                                            "--http-listen", free_address())).await_ready()
         wait_for(lambda: ask_http(gateway.http, "/readyz").status == 200, "a link to the full node")
-        self.assertEqual(outcome(first, call(("authorization", "Bearer secret"), stream=3), 3), "answered")
+        self.assertEqual(outcome(first, call(("authorization", "Bearer s0"), stream=3), 3), "answered")
 
 
 if __name__ == "__main__":

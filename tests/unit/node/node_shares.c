@@ -1,11 +1,12 @@
-/* One identity fills the leader's queue or a pool of watches, and another still gets its share
- * (N13). */
-#include "../test.h"
+/* One identity fills the leader's queue (N13), a pool of watches or the memory, and another still
+ * gets its share. */
+#include "../seeded.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "node_rig.h"
+#include "protocol/team_connections.h"
 
 #define PREFIX_WATCHES_MAX 10000
 
@@ -119,3 +120,143 @@ TEST_WITH(a_full_pool_of_watches_has_a_reserve_for_others, struct rig *rig)
         assert_int_equal(watch_prefix(rig, "quiet")->status, FL_REPLY_ANSWER);
     assert_int_equal(watch_prefix(rig, "quiet")->status, FL_REPLY_BUSY);
 }
+
+/* --- Memory --- */
+
+#define LEFT_BYTES 20000
+
+static void run_short(struct rig *rig)
+{
+    fl_node_set_refusal(rig->node, FL_REPLY_MEMORY_FULL);
+    fl_node_set_memory_room(rig->node, (struct fl_room){-1000, LEFT_BYTES + 1000});
+}
+
+static bool is_granted(struct rig *rig, const char *who, uint64_t session)
+{
+    uint64_t tag = acquire(rig, who, session);
+
+    rig_settle(rig);
+    assert_true(rig_has_reply(rig, tag, FL_ANS_GRANTED) ||
+                rig_has_status(rig, tag, FL_REPLY_MEMORY_FULL));
+    return rig_has_reply(rig, tag, FL_ANS_GRANTED);
+}
+
+static uint64_t memory_of(const struct rig *rig, const char *who)
+{
+    return fl_machine_client_memory(fl_node_machine(rig->node),
+                                    fl_user_of(fl_str_from(who), FL_STR("")));
+}
+
+static uint64_t ask_as_flood(struct rig *rig, struct fl_request request)
+{
+    uint64_t tag;
+
+    request.identity = FL_STR("flood");
+    tag = rig_ask(rig, 1, request);
+    rig_settle(rig);
+    return tag;
+}
+
+TEST_WITH(a_shortage_of_memory_refuses_the_large_team_but_ends_none_of_its_locks, struct rig *rig)
+{
+    struct fl_request keeps = {.session = rig_session(1), .name = FL_STR("held")};
+    struct fl_request held = keeps;
+    uint64_t tag;
+
+    held.type = FL_REQ_ACQUIRE;
+    held.acquire = (struct fl_acquire_request){.request_id = 9999, .mode = FL_MODE_EXCLUSIVE};
+    tag = ask_as_flood(rig, held);
+    flood(rig, 2);
+    rig_settle(rig);
+    run_short(rig);
+    assert_false(is_granted(rig, "flood", 1));
+    assert_true(is_granted(rig, "quiet", 2));
+    assert_false(is_granted(rig, "", 3));
+    assert_false(is_granted(rig, "quiet", 3)); /* its locks would count for no team */
+
+    assert_true(rig_has_reply(rig, ask_as_flood(rig, held), FL_ANS_GRANTED));
+    keeps.type = FL_REQ_RESUME_SESSION;
+    assert_true(rig_has_reply(rig, ask_as_flood(rig, keeps), FL_ANS_OK));
+    keeps.type = FL_REQ_KEEP_ALIVE;
+    assert_true(rig_has_reply(rig, ask_as_flood(rig, keeps), FL_ANS_OK));
+    keeps.type = FL_REQ_RELEASE;
+    keeps.release.token = rig_reply(rig, tag)->acquire.token;
+    assert_true(rig_has_reply(rig, ask_as_flood(rig, keeps), FL_ANS_OK));
+
+    fl_node_set_memory_room(rig->node, (struct fl_room){0});
+    assert_false(is_granted(rig, "quiet", 2));
+}
+
+TEST_WITH(other_refusals_spare_nobody, struct rig *rig)
+{
+    uint64_t tag;
+
+    run_short(rig);
+    fl_node_set_refusal(rig->node, FL_REPLY_STATES_DIFFER);
+    tag = acquire(rig, "quiet", 2);
+    assert_true(rig_has_status(rig, tag, FL_REPLY_STATES_DIFFER));
+}
+
+TEST_WITH(ended_leases_count_until_they_are_forgotten, struct rig *rig)
+{
+    for (unsigned i = 0; i < 90; i++) {
+        char id[40];
+
+        snprintf(id, sizeof id, "%032x", 100 + i);
+        rig_call(
+            rig, "flood", FL_REQ_RELEASE_LEASE,
+            RIG_MESSAGE(ReleaseLeaseRequest, release_lease_request, .lease_id = id, .name = ""));
+    }
+    rig_settle(rig);
+    run_short(rig);
+    assert_false(is_granted(rig, "flood", 1));
+    rig_stall(rig, FL_LEASE_REMEMBERED_MS + 1000);
+    rig_live(rig, 1000);
+    assert_in_range(memory_of(rig, "flood"), 0, 1000);
+}
+
+TEST_WITH(a_value_counts_until_its_release, struct rig *rig)
+{
+    static char value[1000];
+    struct fl_request request = {
+        .type = FL_REQ_ACQUIRE,
+        .session = rig_session(1),
+        .name = FL_STR("held"),
+        .acquire = {.request_id = 1,
+                    .mode = FL_MODE_EXCLUSIVE,
+                    .terms.value = {memset(value, 'v', sizeof value), sizeof value}}};
+    uint64_t before = memory_of(rig, "flood"), tag = ask_as_flood(rig, request);
+
+    assert_in_range(memory_of(rig, "flood") - before, sizeof value, 2 * sizeof value);
+    request.type = FL_REQ_RELEASE;
+    request.acquire = (struct fl_acquire_request){0};
+    request.release.token = rig_reply(rig, tag)->acquire.token;
+    ask_as_flood(rig, request);
+    assert_in_range(memory_of(rig, "flood") - before, 0, 100); /* it remembers the request */
+}
+
+static void report_connections(struct rig *rig, bool has_node, uint64_t bytes)
+{
+    struct fl_buf report = FL_BUF_INIT;
+
+    fl_buf_put_u8(&report, has_node);
+    fl_team_connections_put(&report, &(struct fl_team_connections){FL_STR("quiet"), 1, 1});
+    fl_team_connections_put(&report, &(struct fl_team_connections){FL_STR("flood"), 9, bytes});
+    rig_ask(rig, 2,
+            (struct fl_request){.type = FL_REQ_REPORT_CONNECTIONS,
+                                .report.counts = fl_buf_str(&report)});
+    fl_buf_deinit(&report);
+}
+
+TEST_WITH(connections_count_if_they_use_the_memory_of_a_node, struct rig *rig)
+{
+    run_short(rig);
+    report_connections(rig, false, LEFT_BYTES);
+    assert_true(is_granted(rig, "flood", 1));
+    report_connections(rig, true, LEFT_BYTES);
+    assert_false(is_granted(rig, "flood", 1));
+    assert_true(is_granted(rig, "quiet", 2));
+}
+
+SEEDED_BUGS(FL_BUG_SHARE_REFUSES_SMALL_TEAM, FL_BUG_SHARE_FOR_ANY_REFUSAL,
+            FL_BUG_SHARE_WITHOUT_CONNECTIONS, FL_BUG_SHARE_WITHOUT_ENDED_LEASES)

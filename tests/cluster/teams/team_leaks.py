@@ -1,0 +1,121 @@
+"""A team that leaks connections hurts only itself, and an administrator can end all that it has."""
+import resource
+import unittest
+
+from cluster.teams.leaking import HOUR_MS, Leaking
+from rig import wait_for
+from rig.calls import error_of
+
+DESCRIPTORS = 256  # of which 64 are reserved
+
+
+class Descriptors(Leaking):
+    nodes = 1
+
+    def setUp(self):
+        self.start_teams()
+
+    def test_idle_connections_are_closed_and_their_next_call_reconnects(self):
+        self.limit(resource.RLIMIT_NOFILE, DESCRIPTORS)
+        leaky = self.enterContext(self.new_stub("leaky"))
+        session = leaky.create_session()
+        token = leaky.Acquire(session_id=session, name="leaky/held").token
+        watch = self.enterContext(self.new_stub("leaky")).watch(name="leaky/held")
+        next(watch)
+        idle = self.connect("small")
+        self.assertTrue(idle.open_session())
+
+        self.leak_idle(2 * DESCRIPTORS)
+        self.take_small_locks()
+        wait_for(lambda: self.team("leaky")["shortages"] == ["descriptors"], "the shortage in the list of teams")
+        self.assertGreater(self.team("leaky")["connections"], DESCRIPTORS / 2)
+        self.assertEqual(self.team("small")["shortages"], [])
+        self.assertRegex(self.tool("team", "ls").stdout, r"CONNECTIONS +SHORT OF(.|\n)*leaky .* \d{3} +descriptors")
+        [text] = self.refused_teams()
+        self.assertRegex(text, r'team "leaky" .* file descriptors of node 1, with \d{3} connections')
+        wait_for(lambda: 'fencelock_team_shortage{identity="leaky",resource="descriptors"} 1' in self.metrics(),
+                 "the shortage in the metrics")
+        self.assertRegex(self.metrics(), r'fencelock_team_connections{identity="leaky"} \d{3}\n')
+
+        leaky.KeepAlive(session_id=session)
+        leaky.Release(session_id=session, name="leaky/held", token=token)
+        self.assertTrue(any(event.token == token for event in watch), "the watch has kept its connection")
+        self.assertTrue(idle.open_session(), "the other team has kept its connection")
+
+    def metrics(self):
+        return self.http(1, "/metrics").body
+
+    def test_a_separate_gateway_refuses_the_team_and_the_status_names_both(self):
+        gateway = self.enterContext(self.bed.gateway(*self.certs.node_options(1, self.bed.nodes), "--rules=cluster"))
+        wait_for(lambda: self.connect("small", address=gateway.grpc).open_session(), "a session at the gateway")
+        resource.prlimit(gateway.pid, resource.RLIMIT_NOFILE, (DESCRIPTORS, DESCRIPTORS))
+        while self.connect("leaky", address=gateway.grpc).open_session():
+            pass
+        self.take_small_locks(address=gateway.grpc)
+        [text] = wait_for(self.refused_teams, "the shortage in the status")
+        self.assertIn('team "leaky" has used up its share of the file descriptors of the gateway on', text)
+        self.assertTrue(self.connect("leaky").open_session(), "the node itself has room")
+
+
+class LossOfANode(Leaking):
+    def test_all_sessions_resume_although_the_leak_has_filled_the_other_nodes(self):
+        self.start_teams()
+        self.limit(resource.RLIMIT_NOFILE, DESCRIPTORS)
+        lost = self.bed.leader()
+        others = [node for node in self.bed.nodes if node != lost]
+        small = [self.connect("small", lost).open_session().session_id for _ in range(10)]
+        with self.new_stub("small", lost) as stub:
+            for session in small:
+                self.assertTrue(stub.Acquire(session_id=session, name=f"small/{session}").granted)
+        leaked = {node: [] for node in self.bed.nodes}
+        for node, sessions in leaked.items():
+            while opened := self.connect("leaky", node).open_session():
+                sessions.append(opened.session_id)
+        with self.new_stub("leaky", others[0]) as stub:
+            self.assertEqual(error_of(stub.create_session)[1], "BUSY")
+
+        self.bed.kill(lost)
+        self.bed.leader(among=others)
+        self.await_everywhere("small")
+        for i, session in enumerate(leaked[lost]):
+            self.assertTrue(self.connect("leaky", others[i % 2]).open_session(resume=session))
+        for i, session in enumerate(small):
+            opened = self.connect("small", others[i % 2]).open_session(resume=session)
+            self.assertEqual([hold.name for hold in opened.holds], [f"small/{session}"])
+        for node in others:
+            self.take_small_locks(node=node)
+        self.assertEqual(self.team("leaky", nodes=others)["uses"]["sessions"]["used"], sum(map(len, leaked.values())))
+
+
+class Ending(Leaking):
+    nodes = 1
+
+    def test_it_counts_first_and_then_ends_only_what_the_team_has(self):
+        self.start_teams()
+        self.add("leaky-2")
+        leaky, session = self.stub("leaky"), self.stub("leaky").create_session()
+        leaky.Acquire(session_id=session, name="leaky/held")
+        for future in [leaky.future("Acquire", 60, name=f"leaky/{i}", lease_ms=HOUR_MS) for i in range(1100)]:
+            future.result()
+        self.stub("leaky-2").create_session()
+        self.stub("small").create_session(client="leaky")
+
+        counted = self.tool("team", "end", "leaky", code=64)
+        self.assertEqual(counted.stdout, '"leaky" has 1 session and 1100 leases, with 1101 held locks and 0 waits.\n')
+        self.assertIn("add --yes", counted.stderr)
+        self.assertIn("--reason", self.tool("team", "end", "leaky", "--yes", code=64).stderr)
+        self.tool("team", "end", "leaky", "--yes", "--reason=mine", who="leaky", code=77)
+        self.assertEqual(self.team("leaky")["uses"]["holds"]["used"], 1101)
+
+        ended = self.tool("team", "end", "leaky", "--yes", "--reason=incident 7")
+        self.assertTrue(ended.stdout.startswith(counted.stdout))
+        self.assertIn("holders of leases are not told", ended.stderr)
+        self.assertEqual(self.json("team", "end", "leaky"), dict(sessions=0, leases=0, holds=0, waits=0, ended=0))
+        self.assertEqual(sorted(item.identity for item in self.stub("ops").ListSessions().sessions),
+                         ["leaky-2", "small"])
+        wait_for(lambda: any("what=EndSession" in line and 'reason="incident 7"' in line and 'who="ops"' in line
+                             for line in self.bed.log(1).splitlines()), "the reason in the audit log")
+
+
+if __name__ == "__main__":
+    unittest.main()
