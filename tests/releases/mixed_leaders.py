@@ -70,7 +70,11 @@ class MixedShares(Leaking):
         super().prepare(*options)
         self.bed.programs = dict.fromkeys([OLD, OTHER_OLD], f"{released.build(released.last())}/bin/fencelockd")
 
-    make_leader = MixedLeaders.make_leader
+    def make_leader(self, node):
+        def has_led():
+            self.tool("transfer-leader", "--to", str(node), code=None)
+            return any(one.node_id == node and one.role == "leader" for one in self.stub("ops", OLD).statuses())
+        wait_for(has_led, f"node {node} to lead")
 
     def test_a_new_node_stops_a_leak_under_either_leader(self):
         self.start_teams()

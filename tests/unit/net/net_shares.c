@@ -106,7 +106,7 @@ TEST(a_lone_team_gets_nine_tenths_and_the_others_share_the_rest)
 TEST(only_the_large_team_loses_idle_connections_and_the_oldest_go_first)
 {
     struct client *small = connect_as("small", false), *session = connect_as("leaky", true);
-    struct client *oldest = connect_as("leaky", false), *newest = NULL;
+    struct client *oldest = connect_as("leaky", false), *newest = oldest;
 
     for (unsigned i = 0; i < 2 * POOL; i++) {
         pass(1);
@@ -138,7 +138,8 @@ TEST(a_connection_has_time_for_its_next_call)
 
 TEST(when_nothing_is_left_a_newcomer_displaces_the_newest_of_the_largest_team)
 {
-    struct client *small = connect_as("small", true), *oldest = connect_as("leaky", true), *last;
+    struct client *small = connect_as("small", true), *oldest = connect_as("leaky", true);
+    struct client *last = oldest;
 
     while (process.shares.n < POOL)
         last = connect_as("leaky", true);
