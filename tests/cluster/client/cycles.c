@@ -191,6 +191,8 @@ static void queries(void)
     QUERY(fl_claim_listing, fl_list_waits, client, 10);
     QUERY(fl_busy_client_listing, fl_list_busy_clients, client);
     QUERY(fl_loss_listing, fl_list_losses, client, NULL, 0, NULL, 10);
+    QUERY(fl_record_listing, fl_list_record, client, &(struct fl_record_query){.is_prefix = true},
+          NULL, 10);
     QUERY(fl_placement_info, fl_placement_get, client);
     EXPECT(0, fl_backup(client, discard, NULL, &(struct fl_backup_info){0}, NULL));
 }

@@ -40,6 +40,15 @@ class ThreeClusters(unittest.TestCase):
             self.assertEqual(listed["other_homes"], [])
         self.assertRegex(text(self.dev, "c3/"), r"^TIME +CLUSTER.*\n\S+Z +c3 +c3/d .*\nThis list is complete")
 
+    def test_the_history_of_a_name_comes_from_its_home(self) -> None:
+        lose(self.dev.nodes["c2", 1], "c2/job")
+        told = self.dev.json("history", "c2/job", "--endpoints", self.dev.clusters["c1"])
+        self.assertEqual([event["outcome"] for event in told["events"]], ["lost"])
+        self.dev.tool("placement", "move", "c2/", "c1", check=True)
+        moved = self.dev.json("history", "c2/job")
+        self.assertEqual(moved["events"], [])
+        self.assertGreater(moved["events_complete_since"], told["events"][0]["time"])
+
     def test_a_former_home_without_a_prefix_is_asked(self) -> None:
         lose(self.dev.nodes["c2", 1], "c2/job")
         self.dev.tool("placement", "move", "c2/", "c1", check=True)

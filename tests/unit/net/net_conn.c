@@ -1,6 +1,7 @@
 /* Each time limit of a connection ends it when it is due, and never after its cause has gone. */
 #include "../test.h"
 
+#include <arpa/inet.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 
 #include "base/alloc.h"
 #include "base/error.h"
+#include "net/address.h"
 #include "net/conn.h"
 #include "net/lookup.h"
 #include "stepped_loop.h"
@@ -374,4 +376,14 @@ TEST(a_full_cache_frees_its_oldest_names)
     dns_error = EAI_AGAIN;
     assert_true(reaches("n20.test"));
     assert_false(reaches("n0.test"));
+}
+
+TEST(an_ipv4_client_of_a_dual_stack_port_has_its_plain_address)
+{
+    struct sockaddr_in6 peer = {.sin6_family = AF_INET6, .sin6_port = htons(7)};
+    char text[64];
+
+    assert_int_equal(inet_pton(AF_INET6, "::ffff:10.4.0.5", &peer.sin6_addr), 1);
+    assert_string_equal(fl_address_format((struct sockaddr *)&peer, text, sizeof text),
+                        "10.4.0.5:7");
 }
