@@ -6,9 +6,9 @@
 #define UNSAVED_BYTES_MAX (64 * 1024)
 /* Loading ends early if more lines wait for it. That is half a minute at the design's load. */
 #define DEFERRED_BYTES_MAX (16u << 20)
-/* The size of one step of loading, and its share of a time slice. */
+/* The size of one step of loading, and its share of a time slice, which then takes about 1 ms. */
 #define LOADED_BYTES (16 * 1024)
-#define LOADED_WORK  1000
+#define LOADED_WORK  4000
 
 uint64_t fl_node__record_now(const struct fl_node *node)
 {
@@ -220,12 +220,13 @@ void fl_node_keep_record(struct fl_node *node, const struct fl_record_file *file
 
 bool fl_node__record_has_work(const struct fl_node *node)
 {
-    return node->record.is_loading || node->record.n_queries != 0;
+    /* Loading must not slow down the replay of the log at a start, unless somebody asks. */
+    return (node->record.is_loading && node->record.is_recording) || node->record.n_queries != 0;
 }
 
 void fl_node__record_serve(struct fl_node *node)
 {
-    while (node->record.is_loading && node->work_left != 0)
+    while (node->record.is_loading && fl_node__record_has_work(node) && node->work_left != 0)
         load_some(node);
     fl_node__record_serve_queries(node);
 }

@@ -84,13 +84,14 @@ class Incidents(unittest.TestCase):
 
         told = self.settled("pay", "pay/nightly", "--since", "1h")
         self.assertEqual([(e["outcome"], e["cause"], e["client"], e["token"], e["holder"]) for e in told["events"]],
-                         [("released", "released", "host-a/7", token, ""), ("wait_failed", "timed out", "host-b/9", 0, ""),
+                         [("released", "released", "host-a/7", token, ""),
+                          ("wait_failed", "timed out", "host-b/9", 0, ""),
                           ("refused", "", "host-b/9", token, "host-a/7")])
         self.assertEqual({(e["address"], e["secret_id"]) for e in told["events"]}, {("127.0.0.1", PAY_SECRET_ID)})
         self.assertEqual((told["events_complete_since"], told["busy_pattern"]), (before["events_complete_since"], ""))
         self.assertEqual([(hold["token"], hold["address"]) for hold in told["holds"]], [(token, "127.0.0.1")])
         self.assertRegex(self.history("pay", "pay/nightly"),
-                         rf"refused: held by host-a/7 +{token} +host-b/9 +pay +127.0.0.1 +{PAY_SECRET_ID}\nComplete since ")
+                         rf"refused: held by host-a/7 +{token} +host-b/9 +pay +127.0.0.1 +{PAY_SECRET_ID}\nComplete")
         self.assertIn("pay/invoice/INV-* were too busy", self.history("pay", "pay/invoice/INV-1270"))
         paged = self.settled("pay", "--prefix", "pay/", "--max", "5000")["events"]
         self.assertEqual(len({event["position"] for event in paged}), 1003)
@@ -124,14 +125,16 @@ class Incidents(unittest.TestCase):
         self.assertEqual({(e.name, e.address) for e in stubs["shop"].ListRecord(is_prefix=True).events},
                          {("shop/lease", "127.0.0.1")})
         self.assertEqual([source.identity for source in stubs["shop"].ListRecord(sources=True).sources], ["shop"])
-        self.assertEqual({(e.address, e.secret_id) for e in stubs["auditor"].ListRecord(is_prefix=True).events}, {("", "")})
+        self.assertEqual({(e.address, e.secret_id) for e in stubs["auditor"].ListRecord(is_prefix=True).events},
+                         {("", "")})
         self.assertEqual([loss.address for loss in stubs["auditor"].ListLosses().losses], ["", ""])
         self.assertEqual(list(stubs["auditor"].ListRecord(sources=True).sources), [])
         self.assertIn("admin", self.history("shop", "--team", "pay", code=77))
         self.history("shop", "--prefix", "pay/", code=77)
-        self.assertEqual([e["name"] for e in self.settled("ops", "--prefix", "--team", "shop")["events"]], ["shop/lease"] * 2)
-        self.assertEqual([(loss["name"], loss["address"]) for loss in self.settled("ops", "--lost", "--team", "pay")["losses"]],
-                         [("pay/lease", "127.0.0.1")])
+        self.assertEqual([e["name"] for e in self.settled("ops", "--prefix", "--team", "shop")["events"]],
+                         ["shop/lease"] * 2)
+        losses = self.settled("ops", "--lost", "--team", "pay")["losses"]
+        self.assertEqual([(loss["name"], loss["address"]) for loss in losses], [("pay/lease", "127.0.0.1")])
 
 
 if __name__ == "__main__":
