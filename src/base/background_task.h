@@ -22,6 +22,8 @@ int fl_background_task_start(struct fl_background_task *task);
 /* For work that is usually fast. The first call waits for it until it has been blocked for 50 ms.
  * Later calls do not wait. True: the work is finished. */
 bool fl_background_task_wait(struct fl_background_task *task);
+/* Like fl_background_task_wait(), but never waits. */
+bool fl_background_task_is_finished(struct fl_background_task *task);
 /* The owner must not use `task` any more. */
 void fl_background_task_abandon(struct fl_background_task *task);
 

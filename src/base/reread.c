@@ -72,6 +72,17 @@ char *fl_reread(struct fl_reread **reading, const char *path, fl_secret_reader *
     return secret;
 }
 
+char *fl_reread_poll(struct fl_reread **reading, const char *path, fl_secret_reader *read)
+{
+    char *secret;
+
+    if (*reading != NULL && !fl_background_task_is_finished(&(*reading)->task))
+        return NULL;
+    secret = take_secret(reading);
+    *reading = start_reading(path, read);
+    return secret;
+}
+
 void fl_reread_abandon(struct fl_reread **reading)
 {
     if (*reading != NULL)

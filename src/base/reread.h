@@ -13,6 +13,9 @@ typedef int fl_secret_reader(const char *path, char **ret_secret, char *why);
  * is still running. A running read is stored in `*reading`, so that a later call can collect its
  * result. Initialise `*reading` to NULL. */
 char *fl_reread(struct fl_reread **reading, const char *path, fl_secret_reader *read);
+/* For a caller that looks regularly, and must not wait. Returns the result of the read that the
+ * previous call has started, or NULL, and starts the next read unless that one is still running. */
+char *fl_reread_poll(struct fl_reread **reading, const char *path, fl_secret_reader *read);
 void fl_reread_abandon(struct fl_reread **reading);
 
 #endif

@@ -70,7 +70,7 @@ test('ignored_stop', python,
     env: rig_environment,
     depends: [python_installed, node_installed, java_tests, fencelock_tool, fencelockd],
     suite: ['clients', 'long'], protocol: 'exitcode', timeout: 600)
-foreach name : ['settings', 'frozen', 'stalls', 'routine']
+foreach name : ['settings', 'frozen', 'stalls', 'routine', 'rotation']
     test(name + '_c', python,
         args: [files('conformance' / name + '.py'), c_interpreter.full_path()],
         env: rig_environment,

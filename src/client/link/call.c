@@ -72,12 +72,14 @@ static void end_answered(struct fl_client_call *call)
     call->done(call, answer, NULL);
 }
 
-/* Another call, or the session, may have read the new secret first. */
+/* Another call, or a trial, may have replaced the refused secret first. */
 static bool has_new_credential(const struct fl_client_call *call)
 {
-    struct fl_credential_source *source = &call->service->credential;
+    struct fl_used_secret *secret = &call->cluster->rotation.calls;
 
-    return source->changes != call->credential_changes || fl_credential_renew(source);
+    if (secret->changes == call->credential_changes)
+        fl_rotation__replace_refused(call->cluster, secret);
+    return secret->changes != call->credential_changes;
 }
 
 /* True: another attempt follows. */
@@ -155,7 +157,7 @@ static int attempt(struct fl_client_call *call)
         call->prepare(call);
     fl_unpacked_free(call->response);
     call->response = NULL;
-    call->credential_changes = call->service->credential.changes;
+    call->credential_changes = call->cluster->rotation.calls.changes;
     message = fl_pack(call->request, &len);
     if (message != NULL)
         call->rpc = fl_rpc_channel_call(call->cluster->calls, call->path,
@@ -279,6 +281,29 @@ void fl_call__repeat(struct fl_client_call *call)
 {
     if (cancel_attempt(call))
         attempt_at(&call->route, &call->cluster->target);
+}
+
+static struct fl_client_call *find_outdated_watch(const struct fl_cluster *cluster)
+{
+    FL_LIST_EACH(link, &cluster->service->calls)
+    {
+        struct fl_client_call *call = FL_CONTAINER_OF(link, struct fl_client_call, link);
+
+        if (call->cluster == cluster && call->on_break != NULL && call->rpc != NULL &&
+            call->credential_changes != cluster->rotation.calls.changes)
+            return call;
+    }
+    return NULL;
+}
+
+/* Each search starts anew, because one watch may repeat or end other calls. */
+void fl_call__update_watches(struct fl_cluster *cluster)
+{
+    for (struct fl_client_call *call; (call = find_outdated_watch(cluster)) != NULL;) {
+        call->on_break(call, &fl_error_none);
+        if (call->credential_changes != cluster->rotation.calls.changes)
+            fl_call__repeat(call);
+    }
 }
 
 void fl_call__cancel(struct fl_client_call *call, const struct fl_error_info *error)

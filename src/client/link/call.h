@@ -59,6 +59,8 @@ void fl_call__start(struct fl_service *service, struct fl_client_call *call);
 int fl_call__try_start(struct fl_service *service, struct fl_client_call *call);
 /* Replaces the running attempt, if there is one, with a new one. */
 void fl_call__repeat(struct fl_client_call *call);
+/* Repeats the cluster's calls with a stream of responses that began with an earlier secret. */
+void fl_call__update_watches(struct fl_cluster *cluster);
 /* Cancels the call, and calls `done` with `error`. If `error` is NULL, `done` is not called. */
 void fl_call__cancel(struct fl_client_call *call, const struct fl_error_info *error);
 /* Cancels the calls of the service, and refuses later ones, except those with `delays_close`. */

@@ -9,6 +9,7 @@
 
 #include "client/link/credential.h"
 #include "client/link/direct_options.h"
+#include "client/link/rotation.h"
 #include "client/link/wire.h"
 #include "client/rules/hold.h"
 #include "net/loop.h"
@@ -31,7 +32,7 @@ struct fl_service {
     struct fl_cluster *latest;     /* granted the latest lock of a session */
     struct fl_random random;
     struct fl_routing routing;
-    struct fl_timer routing_timer;
+    struct fl_timer routing_timer, credential_timer;
     struct fl_list calls; /* of fl_client_call.link */
     bool is_stopping;     /* see fl_call__stop_all() */
 };
@@ -51,12 +52,14 @@ struct fl_cluster {
     struct fl_rpc_client_call *stream; /* of the session; NULL: none */
     struct fl_rpc_client_call *kept;   /* a silent one, until another answers; NULL: none */
     struct fl_list refusals;           /* delayed while a new credential is read or tried */
-    unsigned credential_changes;       /* those that `stream` certainly has */
-    unsigned closing;                  /* connections that `deferred_timer` closes: CLOSE_* */
-    int broken_code;                   /* why the stream cannot be used; 0: it can */
-    int connect_error;                 /* FL_OK: connected, or not tried yet */
-    char connect_message[384];         /* of the last failed connection */
-    char endpoints[];                  /* of fl_cluster__new() */
+    struct fl_rotation rotation;
+    /* The values of `rotation.session.changes` when `stream` and `kept` began. */
+    unsigned stream_changes, kept_changes;
+    unsigned closing;          /* connections that `deferred_timer` closes: CLOSE_* */
+    int broken_code;           /* why the stream cannot be used; 0: it can */
+    int connect_error;         /* FL_OK: connected, or not tried yet */
+    char connect_message[384]; /* of the last failed connection */
+    char endpoints[];          /* of fl_cluster__new() */
 };
 
 /* Locks of the session. They need no `backend_data`. */
@@ -84,6 +87,14 @@ void fl_cluster__call_ended(struct fl_cluster *cluster, struct fl_rpc_client_cal
                             const struct fl_rpc_status *status, struct fl_error_info *error);
 /* Adds the reason to an error that no endpoint was reached. */
 void fl_cluster__add_connect_error(const struct fl_cluster *cluster, struct fl_error_info *error);
+
+/* For rotation.c: whether the session has a healthy stream, which it can afford to replace. */
+bool fl_cluster__is_steady(const struct fl_cluster *cluster);
+/* For rotation.c: resumes the session on a new stream, if its stream has an earlier secret. */
+void fl_cluster__update_stream(struct fl_cluster *cluster);
+/* For rotation.c: a trial has ended, and delayed refusals may have waited for it. `has_failed`: the
+ * secret that the file has now is of no use. */
+void fl_cluster__trial_ended(struct fl_cluster *cluster, bool has_failed);
 
 /* Closes the session, within the timeout. */
 void fl_cluster__close(struct fl_cluster *cluster);

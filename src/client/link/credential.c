@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/file.h"
 #include "base/reread.h"
@@ -112,6 +113,25 @@ bool fl_credential_renew(struct fl_credential_source *source)
     return has_changed;
 }
 
+/* A read of a pipe or a terminal could take input that is meant for the application. */
+static int read_regular_header(const char *path, char **ret_header, char *why)
+{
+    struct stat status;
+
+    if (stat(path, &status) < 0 || !S_ISREG(status.st_mode))
+        return FL_E_INVALID;
+    return read_header(path, ret_header, why);
+}
+
+void fl_credential_poll(struct fl_credential_source *source)
+{
+    char *header = fl_reread_poll(&source->polling, source->path, read_regular_header);
+
+    if (header != NULL && strcmp(header, source->header) != 0)
+        (void)fl_credential_renew(source); /* `header` may be outdated by now */
+    free(header);
+}
+
 bool fl_credential_is_pending(struct fl_credential_source *source, uint64_t now_ms)
 {
     if (source->reading == NULL)
@@ -124,6 +144,7 @@ bool fl_credential_is_pending(struct fl_credential_source *source, uint64_t now_
 void fl_credential_deinit(struct fl_credential_source *source)
 {
     fl_reread_abandon(&source->reading);
+    fl_reread_abandon(&source->polling);
     free(source->path);
     free(source->header);
 }

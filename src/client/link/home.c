@@ -92,6 +92,19 @@ static void on_timer(struct fl_timer *timer, uint64_t now_ms)
     fl_routing_tick(&FL_CONTAINER_OF(timer, struct fl_service, routing_timer)->routing, now_ms);
 }
 
+static void on_credential_timer(struct fl_timer *timer, uint64_t now_ms)
+{
+    struct fl_service *service = FL_CONTAINER_OF(timer, struct fl_service, credential_timer);
+
+    /* This cannot fail, because the timer has just left its place. */
+    (void)fl_timer_set(service->loop, timer, now_ms + FL_ROTATION_POLL_MS);
+    if (service->is_stopping)
+        return;
+    fl_credential_poll(&service->credential);
+    FL_LIST_EACH(link, &service->clusters)
+    fl_rotation__tick(FL_CONTAINER_OF(link, struct fl_cluster, link), now_ms);
+}
+
 static void connection_error(struct fl_target *target, struct fl_error_info *error)
 {
     const struct fl_cluster *cluster = fl_cluster__of(target);
@@ -115,6 +128,7 @@ int fl_home__start(struct fl_service *service, const char *endpoints, uint64_t s
     fl_list_init(&service->clusters);
     fl_list_init(&service->calls);
     service->routing_timer = FL_TIMER_INIT(on_timer);
+    service->credential_timer = FL_TIMER_INIT(on_credential_timer);
     fl_random_init(&service->random, seed);
     r = fl_cluster__new(service, endpoints, &service->configured, error);
     if (r < 0)
@@ -123,6 +137,9 @@ int fl_home__start(struct fl_service *service, const char *endpoints, uint64_t s
     fl_routing_init(&service->routing, &service->configured->target, service->timeout_ms,
                     fl_random_u64(&service->random), &effects, service);
     r = fl_timer_set(service->loop, &service->routing_timer, UINT64_MAX);
+    if (r == FL_OK && service->credential.path != NULL)
+        r = fl_timer_set(service->loop, &service->credential_timer,
+                         fl_client_now_ms() + FL_ROTATION_POLL_MS);
     return r < 0 ? fl_error_set_nomem(error) : FL_OK;
 }
 
@@ -131,6 +148,7 @@ void fl_home__disconnect(struct fl_service *service)
     FL_LIST_EACH(link, &service->clusters)
     fl_cluster__disconnect(FL_CONTAINER_OF(link, struct fl_cluster, link));
     fl_timer_clear(service->loop, &service->routing_timer);
+    fl_timer_clear(service->loop, &service->credential_timer);
 }
 
 void fl_home__deinit(struct fl_service *service)
@@ -139,6 +157,7 @@ void fl_home__deinit(struct fl_service *service)
         return;
     FL_LIST_EACH(link, &service->clusters)
     {
+        fl_rotation__deinit(&FL_CONTAINER_OF(link, struct fl_cluster, link)->rotation);
         free(FL_CONTAINER_OF(link, struct fl_cluster, link)->direct);
         free(FL_CONTAINER_OF(link, struct fl_cluster, link));
     }

@@ -20,7 +20,7 @@ ENVIRONMENT = environment(BIN=BIN)
 
 
 class Service:
-    def __init__(self, stack):
+    def __init__(self, stack, *node_options):
         self.dir = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         self.redis = stack.enter_context(Redis())
         self.endpoints, peer, self.dead_endpoints = (f"127.0.0.1:{port}" for port in free_ports(3))
@@ -37,7 +37,7 @@ class Service:
         stack.enter_context(Daemon(
             "--node-id", "1", "--dir", "data", "--bootstrap", "--listen", self.endpoints, "--peer-listen", peer,
             *self.peer_port, "--log-level", "error", "--rules", "cluster", "--redis", self.redis.address,
-            cwd=self.dir, env=ENVIRONMENT, stderr=None)).await_ready()
+            *node_options, cwd=self.dir, env=ENVIRONMENT, stderr=None)).await_ready()
         self.set_secrets(self.secrets())
         self.operator("sessions")
 

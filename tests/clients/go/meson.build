@@ -19,7 +19,7 @@ test('suspend_go_pure', python,
     env: rig_environment,
     depends: [go_pure, fencelock_tool, fencelockd],
     suite: 'clients', protocol: 'exitcode', timeout: 300)
-foreach name : ['settings', 'frozen', 'stalls', 'routine', 'slow_files']
+foreach name : ['settings', 'frozen', 'stalls', 'routine', 'rotation', 'slow_files']
     test(name + '_go_pure', python,
         args: [files('../conformance' / name + '.py'), go_pure.full_path() / 'interpreter'],
         env: rig_environment + {'PURE_GO': '1', 'GATEWAY_ONLY': '1'},

@@ -39,6 +39,11 @@ bool fl_credential_renew(struct fl_credential_source *source)
     return false;
 }
 
+void fl_credential_poll(struct fl_credential_source *source)
+{
+    (void)source;
+}
+
 bool fl_credential_is_pending(struct fl_credential_source *source, uint64_t now_ms)
 {
     (void)source, (void)now_ms;

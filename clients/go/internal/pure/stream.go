@@ -23,12 +23,13 @@ type stream struct {
 	outbox *rpc.Outbox
 	ctx    context.Context
 	cancel func()
+	secret string
 	link   *rpc.Link // the stream's connection, or nil until it is connected
 }
 
 func (k *cluster) Connect() {
 	ctx, cancel := context.WithCancel(k.connections)
-	k.current = &stream{outbox: rpc.NewOutbox(), ctx: ctx, cancel: cancel}
+	k.current = &stream{outbox: rpc.NewOutbox(), ctx: ctx, cancel: cancel, secret: k.sessionSecret}
 	go k.runStream(k.current)
 }
 
@@ -87,8 +88,8 @@ func (k *cluster) endStream(s *stream, nextEndpoint bool) {
 }
 
 func (k *cluster) runStream(s *stream) {
-	ctx := s.ctx
-	credential := k.Credential.Reload(ctx)
+	ctx := rpc.WithSecret(s.ctx, s.secret)
+	k.Credential.Reload(ctx) // The regular poll skips a file that is not a regular one.
 	link, err := k.streams.Connect(ctx)
 	for failures := 0; err != nil; failures++ {
 		if !clock.Sleep(ctx, connectBackoff.Pause(failures), nil) {
@@ -103,15 +104,15 @@ func (k *cluster) runStream(s *stream) {
 	})
 	if err = rpc.Stream(ctx, link, "OpenSession", s.outbox, func(message *wire.SessionResponse) error {
 		if refusesCredential(message) {
-			go k.tryCredential(s, credential, message)
+			go k.tryCredential(s, message)
 		} else {
 			k.lockedStep(func() { k.receive(s, message) })
 		}
 		return nil
 	}); err == nil {
 		err = session.ErrStreamEnded
-	} else if fault.Has(err, fault.Credential) && k.Credential.Renew(s.ctx) != credential {
-		// The stream began with the old credential, because reading the file was slow. Reconnect with the new one.
+	} else if fault.Has(err, fault.Credential, fault.Denied) && k.replaceRefused(ctx, &k.sessionSecret, s.secret) {
+		// A denial counts too, because the refused secret may be the wrong team's.
 		err = errRenewed
 	}
 	k.lockedStep(func() { k.fail(s, err) })
@@ -121,30 +122,22 @@ func refusesCredential(message *wire.SessionResponse) bool {
 	return message.Error != nil && fault.Has(fault.FromStatus(*message.Error), fault.Credential)
 }
 
-// tryCredential handles a request that was refused because of the credential with which the stream began. If the
-// credential has been renewed and the gateway accepts the new one, the session resumes on a new stream and repeats the
-// request. Otherwise the refusal is delivered.
-//
-// The new credential is tested first because the old stream still keeps the locks alive, whereas the new credential may
-// be unknown to the gateway, or belong to another identity.
-func (k *cluster) tryCredential(s *stream, refused string, refusal *wire.SessionResponse) {
-	isRenewed := k.Credential.Renew(s.ctx) != refused && k.acceptsCredential(s)
+// tryCredential handles a request that was refused because the secret with which the stream began has expired. If the
+// gateway accepts the file's secret, the session resumes on a new stream and repeats the request. Otherwise the refusal
+// is delivered.
+func (k *cluster) tryCredential(s *stream, refusal *wire.SessionResponse) {
+	secret := k.Credential.Renew(s.ctx)
+	isAccepted := secret != s.secret && k.accepts(s.ctx, s.link, secret)
 	k.lockedStep(func() {
-		if isRenewed {
-			k.fail(s, errRenewed)
+		if isAccepted {
+			k.adopt(secret)
+		}
+		if s.secret != k.sessionSecret {
+			k.fail(s, errRenewed) // This has no effect if adopt has replaced the stream.
 		} else {
 			k.receive(s, refusal)
 		}
 	})
-}
-
-func (k *cluster) acceptsCredential(s *stream) bool {
-	ctx, cancel := context.WithTimeout(s.ctx, k.Timeout)
-	defer cancel()
-	var request wire.KeepAliveRequest
-	k.locked(func() { request.SessionID = k.session.ID() })
-	_, err := rpc.Call[wire.Empty](ctx, s.link, "KeepAlive", request)
-	return err == nil
 }
 
 func (k *cluster) receive(s *stream, message *wire.SessionResponse) {

@@ -129,7 +129,7 @@ func (f *feed) follow(ctx context.Context) error {
 
 func (f *feed) hasNewSender() bool { return f.sender != "" && f.sender != f.cluster.ID() }
 
-func (f *feed) attempt(ctx context.Context) error {
+func (f *feed) attempt(ctx context.Context) (err error) {
 	f.isConnected, f.repeats = false, f.known
 	limited, cancel := context.WithTimeout(ctx, f.timeLeft())
 	defer cancel()
@@ -138,7 +138,17 @@ func (f *feed) attempt(ctx context.Context) error {
 		return err
 	}
 	request := wire.WatchRequest{Name: f.names.text, IsPrefix: f.names.isPrefix, FromIndex: f.index}
-	return rpc.Stream(ctx, link, "Watch", request, func(event *wire.Event) error {
+	var secretUse context.Context
+	f.locked(func() { f.credential, secretUse = f.cluster.callSecret, f.cluster.callSecretUse })
+	call, endCall := context.WithCancel(rpc.WithSecret(ctx, f.credential))
+	defer endCall()
+	stop := context.AfterFunc(secretUse, endCall)
+	defer func() {
+		if !stop() && err != errRestart {
+			err = errRenewed
+		}
+	}()
+	return rpc.Stream(call, link, "Watch", request, func(event *wire.Event) error {
 		if event.CauseText != "" {
 			event.Cause = wire.Cause(event.CauseText)
 		}

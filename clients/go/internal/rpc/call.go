@@ -113,7 +113,7 @@ func (l *Link) exchange(ctx context.Context, method string, request any, receive
 	} else {
 		body = bytes.NewReader(frame(nil, request))
 	}
-	response, err := l.post(ctx, pathOf(method), l.header(method), body)
+	response, err := l.post(ctx, pathOf(method), l.header(ctx, method), body)
 	if err != nil {
 		return l.broken(err)
 	}
@@ -148,9 +148,16 @@ func (l *Link) broken(err error) error {
 	return fault.New(fault.Unreachable, "", "%s did not answer: %v", l.endpoint, err)
 }
 
-func (l *Link) header(method string) http.Header {
+type secretKey struct{}
+
+// WithSecret returns a context whose calls send this secret as their credential. An empty one sends none.
+func WithSecret(ctx context.Context, secret string) context.Context {
+	return context.WithValue(ctx, secretKey{}, secret)
+}
+
+func (l *Link) header(ctx context.Context, method string) http.Header {
 	header := http.Header{}
-	if secret := l.channel.settings.Credential.Current(); secret != "" {
+	if secret, _ := ctx.Value(secretKey{}).(string); secret != "" {
 		header.Set("Authorization", "Bearer "+secret)
 	}
 	if id := l.channel.cluster.ID(); id != "" && method != GetPlacement {

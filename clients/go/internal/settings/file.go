@@ -28,6 +28,7 @@ const renewPatience = time.Second
 // value.
 type Reloaded[T any] struct {
 	read    func() (T, error) // read is nil if the value does not come from a file.
+	Path    string            // Path is the file that Poll follows, or empty.
 	mutex   sync.Mutex
 	value   T
 	reading chan struct{} // reading is closed when the running read ends. It is nil if no read is running.
@@ -51,6 +52,14 @@ func (r *Reloaded[T]) Reload(ctx context.Context) T { return r.reload(ctx, reloa
 
 // Renew is like Reload, but waits longer for the read. Use it after a server has refused the value.
 func (r *Reloaded[T]) Renew(ctx context.Context) T { return r.reload(ctx, renewPatience) }
+
+// Poll is like Renew, but reads only a regular file, because a read of a pipe or a terminal could take input that is
+// meant for the application. It blocks while the file system hangs.
+func (r *Reloaded[T]) Poll(ctx context.Context) {
+	if info, err := os.Stat(r.Path); err == nil && info.Mode().IsRegular() {
+		r.Renew(ctx)
+	}
+}
 
 func (r *Reloaded[T]) reload(ctx context.Context, patience time.Duration) T {
 	if r.read != nil {

@@ -139,6 +139,11 @@ type Placement struct {
 	ClusterID string `pb:"2"`
 }
 
+// Features is the part of GetFeatures' response that the client uses.
+type Features struct {
+	Identity string `pb:"3"`
+}
+
 // HealthCheckResponse is the response of gRPC's standard health check.
 type HealthCheckResponse struct {
 	Status uint32 `pb:"1"`
