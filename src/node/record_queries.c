@@ -102,6 +102,8 @@ static void answer_query(struct record_query *query)
 
         if (is_old_form)
             row.kind = FL_LOSS_LINE_LOST;
+        if (is_old_form && row.cause == FL_LOSS_CREDENTIAL)
+            row.cause = FL_LOSS_SILENT; /* that gateway would drop a line with an unknown cause */
         fl_loss_line_put(&lines, node->instance, &row);
     }
     fl_node__spend(node, 5 * query->search.n_found);

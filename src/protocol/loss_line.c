@@ -5,7 +5,8 @@
 #include "core/machine.h"
 
 const char *const fl_loss_cause_names[FL_LOSS_CAUSES] = {
-    "unknown", "outage", "silent", "gave_up", "no_progress", "force_release", "session_end"};
+    "unknown", "outage",      "silent",        "credential",
+    "gave_up", "no_progress", "force_release", "session_end"};
 const char *const fl_record_outcome_names[FL_RECORD_OUTCOMES] = {"lost", "released", "leased",
                                                                  "refused", "wait_failed"};
 static const char *const kind_names[] = {"begin",   "lost", "end",      "row",     "counts",

@@ -165,6 +165,21 @@ class Teams(Secured):
         job.stdin.close()
         self.assertEqual(job.wait(PATIENCE), 0)
 
+    def test_a_lock_that_ends_with_its_secret_has_that_cause(self):
+        causes = {"rotated": "credential", "removed": "credential", "crashed": "silent"}
+        for team in causes:
+            self.add(team)
+        self.tool("team", "rotate", "rotated")
+        for team in causes:
+            stub = self.stub(team)
+            session = stub.create_session(ttl_ms=20000)
+            stub.Acquire(session_id=session, name=f"{team}/1")
+        self.tool("team", "remove", "rotated", "--secret", hash_of(self.secrets["rotated"])[:8])
+        self.tool("team", "remove", "removed")
+        wait_for(lambda: not any(self.json("describe", f"{team}/1")["held"] for team in causes), "the expiries")
+        self.bed.converged()
+        self.assertEqual({loss["identity"]: loss["cause"] for loss in self.json("history", "--lost")["losses"]}, causes)
+
     def test_a_waiter_whose_secret_was_removed_gets_no_lease(self):
         self.add("payments")
         stub, holder = self.stub("payments"), self.stub("ops")
