@@ -291,20 +291,29 @@ static unsigned list_queues(const struct fl_meter *meter, struct fl_figures_name
     return meter->queues.n;
 }
 
-/* Merges the most frequent names into a list of `n`, whose rest is 0. Returns its new length. */
-static unsigned add_rates(const struct fl_top *top, struct fl_figures_name *names, unsigned n)
-{
-    struct fl_top_entry entries[FL_METER_NAMES];
-    size_t n_entries = fl_top_list(top, entries, FL_METER_NAMES);
+struct rates {
+    struct fl_top_entry entries[SKETCH_PLACES];
+    size_t n;
+};
 
-    for (size_t i = 0; i < n_entries; i++) {
+/* Merges the rates into a list of `n_queues` names, whose rest is 0. Returns its new length. */
+static unsigned add_rates(const struct rates *rates, struct fl_figures_name *names,
+                          unsigned n_queues)
+{
+    unsigned n = n_queues;
+
+    for (unsigned i = 0; i < rates->n; i++) {
+        struct fl_str name = rates->entries[i].name;
         unsigned row = 0;
 
-        while (row < n && !fl_str_equal(fl_str_from(names[row].name), entries[i].name))
+        while (row < n_queues && !fl_str_equal(fl_str_from(names[row].name), name))
             row++;
-        if (row == n)
-            memcpy(names[n++].name, entries[i].name.data, entries[i].name.len);
-        names[row].per_s = rate_of(entries[i].count);
+        if (row == n_queues) {
+            row = n++;
+            memcpy(names[row].name, name.data, name.len);
+        }
+        names[row].per_s = rate_of(rates->entries[i].count);
+        names[row].rank = i;
     }
     return n;
 }
@@ -313,20 +322,27 @@ struct fl_figures *fl_meter_figures(const struct fl_meter *meter, struct fl_str 
                                     struct fl_str teams)
 {
     const struct fl_figures *sums = &meter->sums;
-    size_t prefixes_size = sums->n_prefixes * sizeof *sums->prefixes;
-    struct fl_figures *figures =
-        fl_xalloc(sizeof *figures + prefixes_size + status.len + teams.len);
+    size_t prefixes_size = sums->n_prefixes * sizeof *sums->prefixes, names_size;
+    struct rates busiest, contended;
+    struct fl_figures *figures;
 
+    busiest.n = fl_top_list(meter->busiest, busiest.entries, SKETCH_PLACES);
+    contended.n = fl_top_list(meter->contended, contended.entries, SKETCH_PLACES);
+    names_size = (busiest.n + meter->queues.n + contended.n) * sizeof *sums->busiest;
+    figures = fl_xalloc(sizeof *figures + names_size + prefixes_size + status.len + teams.len);
     *figures = *sums;
-    figures->prefixes = memcpy(figures + 1, sums->prefixes, prefixes_size);
+    figures->busiest = memset(figures + 1, 0, names_size);
+    figures->contended = figures->busiest + busiest.n;
+    figures->prefixes =
+        memcpy((char *)figures->busiest + names_size, sums->prefixes, prefixes_size);
     figures->status = memcpy(figures->prefixes + sums->n_prefixes, status.data, status.len);
     figures->status_len = status.len;
     figures->teams = figures->status + status.len;
     figures->teams_len = teams.len;
     if (teams.len != 0)
         memcpy(figures->teams, teams.data, teams.len);
-    figures->n_busiest = add_rates(meter->busiest, figures->busiest, 0);
-    figures->n_contended =
-        add_rates(meter->contended, figures->contended, list_queues(meter, figures->contended));
+    figures->n_busiest = add_rates(&busiest, figures->busiest, 0);
+    figures->n_queues = list_queues(meter, figures->contended);
+    figures->n_contended = add_rates(&contended, figures->contended, figures->n_queues);
     return figures;
 }

@@ -63,6 +63,28 @@ TEST(the_busiest_of_a_million_names_are_found)
     fl_meter_free(meter);
 }
 
+/* The lists are cut only when a reader's rights are known. */
+TEST(a_name_is_kept_with_its_rank_behind_many_busier_ones)
+{
+    struct fl_meter *meter = fl_meter_new(NULL, 0, key);
+    struct fl_figures *figures;
+
+    for (unsigned i = 0; i < 200; i++) {
+        char name[32];
+
+        snprintf(name, sizeof name, "other/%u", i % 100);
+        acquire(meter, name, FL_ANS_HELD);
+    }
+    acquire(meter, "own", FL_ANS_HELD);
+    figures = figures_of(meter);
+    assert_int_equal(figures->n_busiest, 101);
+    assert_string_equal(figures->busiest[100].name, "own");
+    assert_string_equal(figures->contended[100].name, "own");
+    assert_int_equal(figures->contended[100].rank, 100);
+    free(figures);
+    fl_meter_free(meter);
+}
+
 /* Session 1 holds the name, and sessions from 2 on wait. */
 static void form_queue(struct rig *rig, uint64_t request_id, const char *name, unsigned waiters)
 {
