@@ -300,7 +300,8 @@ async function aSessionShowsItsIdentityAndAddress(page, stage) {
   await headerButton(page, "Sign out").click();
   await signIn(page, stage.secrets.payout);
   await shows(page, { "names?name=payout/1": "1 waiting" });
-  assert.doesNotMatch(await text(page, "#described"), /127\.0\.0\.1|ops/);
+  assert.match(await text(page, "#described"), /holding\s+payout\s+127\.0\.0\.1:\d+/);
+  assert.doesNotMatch(await page.locator("#described tr", { hasText: "waiting" }).last().innerText(), /127\.0\.0\.1|ops/);
 }
 
 // --- The keyboard ---
