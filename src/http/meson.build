@@ -1,6 +1,7 @@
 assets = custom_target('assets',
     input: ['dashboard/index.html', 'dashboard/style.css', 'dashboard/app.js', 'dashboard/views.js', 'dashboard/plot.js',
-        'dashboard/page.js', 'dashboard/feed.js', 'dashboard/deadlocks.js', 'dashboard/failures.js', 'dashboard/icon.svg'],
+        'dashboard/page.js', 'dashboard/feed.js', 'dashboard/deadlocks.js', 'dashboard/failures.js', 'dashboard/teams.js',
+        'dashboard/icon.svg'],
     output: 'assets_data.c',
     command: [files('../../scripts/embed'), 'assets', '@INPUT@'],
     capture: true)

@@ -128,10 +128,10 @@ async function latenciesAreShownAsBounds(page) {
   });
 }
 
-// The list and the history are from other moments than the description.
+// The list is from another moment than the description.
 async function aLockHasOneHolderOnItsPage(page) {
-  const replace = (answer) => (answer.holds ?? answer.items ?? []).forEach((hold) => {
-    if (answer.holds || hold.name === "ledger/a") Object.assign(hold, { client: "from-another-moment", token: 1 });
+  const replace = (answer) => answer.items?.forEach((hold) => {
+    if (hold.name === "ledger/a") Object.assign(hold, { client: "from-another-moment", token: 1 });
   });
   await withAnswers(page, "LockService/*", replace, async () => {
     await page.evaluate(() => { location.hash = "names?prefix=ledger/&name=ledger/a"; });
@@ -476,10 +476,11 @@ async function aReaderCannotForceRelease(page, secured) {
   await sees(page, "zone a has 3 of 3 voters", "#notices");
   await shoot(page, `reader-${page.viewportSize().width}`);
   await fits(page);
-  await forceRelease(page);
-  await sees(page, 'no access rule gives "reader" the right "force"', "dialog");
+  await page.getByRole("link", { name: "Names" }).click();
+  await page.getByRole("button", { name: "invoice/1" }).click();
+  await sees(page, "you need the right “force”", "#described");
+  assert.equal(await page.getByRole("button", { name: "Force release" }).count(), 0);
   await shoot(page, `reader-refused-${page.viewportSize().width}`);
-  await page.getByRole("button", { name: "Cancel" }).click();
   await sees(page, "settler", "#described");
   await page.getByRole("button", { name: "Sign out" }).click();
   await sees(page, "Sign in", "dialog");

@@ -338,7 +338,7 @@ class StuckJobs(Rig):
         self.browse(click="culprit")
         self.sees("session", main=f"{session}.*backup/orders.*backup/users")
         self.browse(click="backup/orders")
-        self.sees("lock", main="culprit.*my-job.*History.*earlier.*taken by an operator.*<b>host is gone</b>")
+        self.sees("lock", main="culprit.*my-job.*History.*earlier.*force-released by ops: <b>host is gone</b>")
         self.browse(click="Oldest")
         self.sees("oldest", main="Oldest holds.*backup/orders.*backup/users")
         self.open(1, "sessions?search=my-")

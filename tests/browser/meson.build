@@ -1,6 +1,7 @@
-foreach name, program : {'dashboard': 'dashboard', 'dashboard_users': 'users', 'deadlock_warnings': 'deadlocks', 'outage_drill': 'drill'}
+foreach name, arguments : {'dashboard': ['dashboard'], 'dashboard_users': ['users'], 'dashboard_teams': ['teams'],
+        'dashboard_production': ['teams', '--production'], 'deadlock_warnings': ['deadlocks'], 'outage_drill': ['drill']}
     test(name, files('run'),
-        args: [program],
+        args: arguments,
         env: rig_environment,
         depends: [fencelock_tool, fencelockd, diskbox],
         suite: ['browser', 'long'], protocol: 'exitcode', timeout: 900)

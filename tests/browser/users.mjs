@@ -1,94 +1,9 @@
 // What the dashboard shows to users with few rights, long names or a keyboard. Arguments select stories.
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import process from "node:process";
-import { promisify } from "node:util";
-import { secure, startCluster, stopCluster } from "./cluster.mjs";
-import { launch } from "./launch.mjs";
-import { fits, newPage, sees, shoot, signIn, text, until, withAnswers, wrapped } from "./pages.mjs";
+import { sees, shoot, signIn, text, until, withAnswers } from "./pages.mjs";
+import { LONG_MS, RULES, enter, fitsEverywhere, go, headerButton, runStories, shows, watchFor, withError } from "./stage.mjs";
 
-const LONG_MS = 600000;
-const DESKTOP = { width: 1360, height: 900 };
 const PAGES = ["overview", "names", "waits", "oldest", "lost", "sessions"];
-const RULES = "ops all *\npayout acquire,read payout/\nbilling acquire,read billing/\nworker acquire jobs/\n";
-
-const tool = async (options, env = {}) =>
-  (await promisify(execFile)(process.env.FENCELOCK_TOOL, options, { env: { ...process.env, ...env } })).stdout.trim();
-
-// A cluster of one node. With rules, the cluster has an access document, and `secrets` has each team's secret.
-class Stage {
-  secrets = {};
-  #dir = mkdtempSync(join(tmpdir(), "fencelock-browser-"));
-  #ending = new AbortController();
-
-  async start({ rules, options = [] } = {}) {
-    const file = (name) => join(this.#dir, name);
-    this.cluster = await startCluster({}, 1, options);
-    this.origin = `http://${this.cluster.nodes[0].http}`;
-    if (!rules) return;
-    this.secrets = secure(this.cluster, rules, ["ops", "payout", "billing", "worker"]);
-    writeFileSync(file("ops.secret"), this.secrets.ops);
-  }
-
-  async stop() {
-    this.#ending.abort();
-    if (this.cluster) await stopCluster(this.cluster);
-    rmSync(this.#dir, { recursive: true });
-  }
-
-  administer(...options) {
-    return tool(options, { FENCELOCK_ENDPOINTS: this.cluster.endpoints, FENCELOCK_CREDENTIAL: this.secrets.ops });
-  }
-
-  async call(who, name, body, origin = this.origin) {
-    const headers = { "Content-Type": "application/json", ...(this.secrets[who] && { Authorization: `Bearer ${this.secrets[who]}` }) };
-    const response = await fetch(`${origin}/v1/${name}`, { method: "POST", headers, body: JSON.stringify(body), signal: this.#ending.signal });
-    const document = await response.json();
-    assert.equal(response.status, document.granted === false ? 409 : 200, JSON.stringify(document));
-    return document;
-  }
-
-  async session(who, client, origin) {
-    const { session_id } = await this.call(who, "LockService/OpenSession", { client, ttl_ms: LONG_MS }, origin);
-    const acquire = (name, more) => this.call(who, "LockService/Acquire", { session_id, name, ...more }, origin);
-    return {
-      acquire,
-      wait: (name) => { acquire(name, { wait_ms: LONG_MS }).catch((error) => { if (!this.#ending.signal.aborted) throw error; }); },
-      end: (reason = "drained") => this.call("ops", "AdminService/EndSession", { session_id, by: "ada", reason }),
-    };
-  }
-
-  async holder(who, client, name, more) {
-    const session = await this.session(who, client);
-    return { ...session, token: (await session.acquire(name, more)).token };
-  }
-}
-
-const go = (page, place) => page.evaluate((hash) => { location.hash = hash; }, place);
-const headerButton = (page, name) => page.locator("header").getByRole("button", { name });
-
-async function enter(page, stage, who, place = "overview") {
-  await page.goto(`${stage.origin}/#${place}`);
-  await signIn(page, stage.secrets[who]);
-  await sees(page, who, "#identity");
-}
-
-async function shows(page, expected) {
-  for (const [place, what] of Object.entries(expected)) {
-    await go(page, place);
-    await sees(page, what);
-  }
-}
-
-// Answers the requests to one call with an error while the story runs.
-async function withError(page, call, status, error, story) {
-  await page.route(`**/v1/${call}*`, (route) => route.fulfill({ status, json: { error } }));
-  await story();
-  await page.unrouteAll({ behavior: "wait" });
-}
 
 // --- "None" means none ---
 
@@ -190,15 +105,8 @@ async function aRefusedPartLeavesTheRestOfItsPage(page, stage) {
   await sees(page, "cron", "#list td");
 }
 
-// Records whether the document ever contains the text from now on, however briefly.
-const watchFor = (page, forbidden) => page.evaluate((word) => {
-  const look = () => { window.hasLeaked ||= document.body.textContent.includes(word); };
-  new MutationObserver(look).observe(document.body, { subtree: true, childList: true, characterData: true });
-  look();
-}, forbidden);
-
 async function theNextUserSeesNothingOfThePreviousOne(page, stage) {
-  await stage.start({ rules: RULES });
+  await stage.start({ rules: `${RULES}payout force payout/\n` });
   for (const who of ["payout", "billing"]) {
     await stage.holder(who, `${who}-1`, `${who}/hot`);
     (await stage.session(who, `${who}-2`)).wait(`${who}/hot`);
@@ -340,20 +248,6 @@ async function theFocusNeverMovesToAnotherRowsButton(page, stage) {
 
 // --- Long names ---
 
-// Scrolling is not the only symptom: a dialog or a card can also cut off its content.
-async function fitsEverywhere(page, label) {
-  for (const width of [390, 700, 1000, DESKTOP.width]) {
-    await page.setViewportSize({ ...DESKTOP, width });
-    await shoot(page, `long-${label}-${width}`);
-    assert.deepEqual(await page.evaluate(() => [...document.querySelectorAll("header, .notice, section, dialog[open]")]
-      .filter((box) => box.scrollWidth > box.clientWidth || box.getBoundingClientRect().right > window.innerWidth)
-      .map((box) => box.textContent.slice(0, 40))), [], `${label} at ${width} pixels`);
-    await fits(page);
-  }
-  assert.deepEqual(await wrapped(page, 'td[data-label="Mode"]'), []);
-  assert.equal(await page.locator("main img, dialog img, #notices img").count(), 0);
-}
-
 async function longNamesStayInTheWindow(page, stage) {
   await stage.start({ rules: RULES });
   const identity = "W".repeat(128);
@@ -372,9 +266,13 @@ async function longNamesStayInTheWindow(page, stage) {
 
   const lock = (name) => `names?name=${encodeURIComponent(name)}`;
   const places = { ...Object.fromEntries(PAGES.map((name) => [name, name])), history: lock(lost), session: "sessions?search=client" };
+  for (const [label, place] of [["teams", "teams"], ["team", `teams?team=${identity}`]]) {
+    await shows(page, { [place]: label === "team" ? "First seen" : "WWWW" });
+    await fitsEverywhere(page, label);
+  }
   for (const [label, place] of Object.entries(places)) {
     await go(page, place);
-    await sees(page, "WWWW");
+    await sees(page, "WWWW", label === "history" ? "#history" : "main");
     await fitsEverywhere(page, label);
   }
   await page.locator("td").getByRole("button", { name: client }).first().click();
@@ -397,22 +295,4 @@ async function longNamesStayInTheWindow(page, stage) {
 const stories = [aTeamSeesItsBusyLockAndNoFalseNone, anEmptyListNamesItsFilter, aSingleAcquireIsNotNone, anIncompleteSearchForDeadlocksSaysSo,
   aVisitorCanReadAndSignIn, aRefusedPartLeavesTheRestOfItsPage, theNextUserSeesNothingOfThePreviousOne, errorsAreChosenByTheirReason,
   aLockOfAnotherClusterHasALink, aSessionShowsItsIdentityAndAddress, theFocusNeverMovesToAnotherRowsButton, longNamesStayInTheWindow];
-const wanted = process.argv.slice(2);
-for (const name of wanted) assert.ok(stories.some((story) => story.name === name), `unknown story ${name}`);
-
-const browser = await launch();
-for (const story of stories.filter(({ name }) => wanted.length === 0 || wanted.includes(name))) {
-  const page = await newPage(browser, { viewport: DESKTOP }), stage = new Stage(), errors = [];
-  page.on("pageerror", (error) => errors.push(String(error)));
-  try {
-    await story(page, stage);
-    assert.deepEqual(errors, []);
-    console.log(`ok ${story.name}`);
-  } catch (error) {
-    console.log(`FAILED ${story.name}:`, error, errors, `\nThe page shows:\n${(await text(page, "body")).slice(0, 2000)}`);
-    process.exitCode = 1;
-  }
-  await page.context().close();
-  await stage.stop();
-}
-await browser.close();
+await runStories(stories);

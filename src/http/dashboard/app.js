@@ -4,18 +4,25 @@ import { causeOf, detailsOf, isBadCredential, isDenied, isPassing, reasonOf } fr
 import { Feed } from "./feed.js";
 import { credential, duration, forgetDenials, get, getPages, h, post, section, show } from "./page.js";
 import { SPAN_S } from "./plot.js";
+import * as teams from "./teams.js";
 import * as views from "./views.js";
 
 const EVERY_MS = 2000;
 const WAITS_EVERY_MS = 2 * EVERY_MS;
-const LOSSES_EVERY_MS = 30000; // each request makes every node search its records
+const SEARCH_EVERY_MS = 30000; // for losses and sources: each request makes every node search its record
+const HISTORY_EVERY_MS = 2 * EVERY_MS; // a search for one name is short
+const TEAMS_EVERY_MS = 2 * EVERY_MS;
 const PLACEMENT_EVERY_MS = 30000; // for the links to other clusters
 const TICK_MS = 250;
 const PAGE_SIZE = 100;
+const PAGE_SIZE_MAX = 1000;
 const OLDEST = 25;
+const EVENTS = 20;
+const SOURCES_MAX = 5000;
 // `mustSignIn`: nothing is shown without a credential. The page then does not poll: each refused request is a line in the audit log.
 // `signedOut`: why the page has dropped the user's credential.
-const state = { history: [], mustSignIn: false, signedOut: null };
+// `sending`: the form of an action whose answer has not arrived.
+const state = { history: [], mustSignIn: false, signedOut: null, sending: null };
 const main = document.getElementById("main");
 const dialog = document.getElementById("dialog");
 
@@ -30,10 +37,19 @@ function go(page, query = {}) {
   location.hash = page + (text ? "?" + text : "");
 }
 
+// A page cannot delete the entries of the browser's history, whose URLs have the names that a user has opened. So each entry is
+// marked with the number of sign-outs before it, and loses its query when a later user goes back to it.
+const signOuts = () => Number(sessionStorage.getItem("signOuts"));
+
+function claimHistoryEntry() {
+  const isOfEarlierUser = history.state !== null && history.state.signOuts !== signOuts();
+  history.replaceState({ signOuts: signOuts() }, "", isOfEarlierUser ? `#${place().page}` : location.href);
+}
+
 const act = {
   open: (name) => go("names", { prefix: place().query.get("prefix"), tier: place().query.get("tier"), name }),
   prefix: (prefix) => go("names", { prefix, tier: place().query.get("tier") }),
-  sessions: (search) => go("sessions", { search }),
+  sessions: (query) => go("sessions", query),
   page: (page) => go(place().page, { ...Object.fromEntries(place().query), page }),
   signIn: () => signIn(),
   urlOf: (cluster) => views.clusterUrl(feeds.placement.value, cluster),
@@ -61,32 +77,52 @@ function whyNotDone(error, fields) {
   return isPassing(error) ? `Not confirmed: ${causeOf(error)}. The action may still have taken effect.` : `Failed: ${causeOf(error)}.`;
 }
 
+// A request that was sent cannot be taken back, so the dialog stays open until the answer arrives.
+function setSending(form, isSending) {
+  state.sending = isSending ? form : null;
+  dialog.setAttribute("closedby", isSending ? "none" : "closerequest");
+  for (const button of form.querySelectorAll("button")) button.disabled = isSending;
+  for (const input of form.querySelectorAll("input")) input.readOnly = isSending;
+}
+
 function confirm(title, explanation, verb, run) {
-  const by = h("input", { id: "by", maxlength: 128, value: localStorage.getItem("by") || "", autocomplete: "off" });
+  const by = h("input", { id: "by", maxlength: 128, value: sessionStorage.getItem("by") || "", autocomplete: "off" });
   const reason = h("input", { id: "reason", maxlength: 256, autocomplete: "off" });
   const result = h("p", { class: "soft", role: "alert" });
-  const close = () => dialog.close();
+  const cancel = h("button", { type: "button", click: () => dialog.close() }, "Cancel");
   const submit = async (event) => {
     event.preventDefault();
     if (!by.value.trim() || !reason.value.trim()) {
       result.textContent = "Enter your name and a reason. The client is shown both.";
       return;
     }
-    try {
-      await run(by.value.trim(), reason.value.trim());
-      localStorage.setItem("by", by.value.trim());
-      close();
-      refresh();
-    } catch (error) {
+    reason.focus(); // a disabled button would lose the focus
+    setSending(form, true);
+    result.replaceChildren(h("progress", { "aria-hidden": "true" }), "Waiting for the cluster. The request was sent, and can no longer be cancelled.");
+    const error = await run(by.value.trim(), reason.value.trim()).then(() => null, (failure) => failure);
+    if (state.sending !== form) return; // the user was signed out meanwhile
+    setSending(form, false);
+    if (error) {
       result.textContent = whyNotDone(error, [by, reason]);
+      if (isPassing(error)) cancel.textContent = "Close";
+    } else {
+      sessionStorage.setItem("by", by.value.trim());
+      dialog.close();
     }
+    refresh();
   };
-  dialog.replaceChildren(h("form", { submit, novalidate: true },
+  const form = h("form", { submit, novalidate: true },
     h("h2", { id: "dialog-title" }, title), ...explanation,
     h("label", { for: "by" }, "Your name"), by, h("label", { for: "reason" }, "Reason"), reason, result,
-    h("div", { class: "row" }, h("button", { type: "button", click: close }, "Cancel"), h("button", { class: "main" }, verb))));
+    h("div", { class: "row" }, cancel, h("button", { class: "main" }, verb)));
+  dialog.replaceChildren(form);
   dialog.showModal();
   (by.value ? reason : by).focus();
+}
+
+function closeDialog() {
+  if (state.sending) setSending(state.sending, false);
+  dialog.close();
 }
 
 // --- Signing in ---
@@ -122,9 +158,9 @@ function signIn() {
 // Also forgets the names that the user has typed or opened.
 function signOut(why = null) {
   credential.forget();
-  localStorage.removeItem("by");
-  history.replaceState(null, "", `#${place().page}`);
-  dialog.close();
+  sessionStorage.removeItem("by");
+  sessionStorage.setItem("signOuts", signOuts() + 1);
+  closeDialog();
   startAfresh(why);
 }
 
@@ -144,6 +180,8 @@ function frame(title, verb, ...fields) {
   if (main.querySelector("form")) return;
   const submit = (event) => {
     event.preventDefault();
+    // A pasted name often comes with a space. A name that does end in one is still listed under the shorter prefix.
+    for (const field of fields) field.value = field.value.trim();
     go(place().page, Object.fromEntries(new FormData(event.target)));
   };
   for (const field of fields) field.value = place().query.get(field.name) || "";
@@ -183,19 +221,32 @@ const part = (request) => request.then((value) => ({ value }),
 // What a list leaves out, so that an empty one can say what it means.
 function scopeOf(query) {
   const monitor = feeds.health.value?.monitor;
-  return { prefix: query.get("prefix") || "", isLaterPage: query.has("page"), mayReadAll: monitor?.may_read_all, hasRedis: monitor?.gateway.redis?.length > 0 };
+  return { prefix: query.get("prefix") || "", isLaterPage: query.has("page"), mayReadAll: monitor?.may_read_all,
+    isAdmin: monitor?.is_admin, hasRedis: monitor?.gateway.redis?.length > 0 };
 }
 
+const listTeams = () => getPages("AdminService/ListTeams", { page_size: PAGE_SIZE_MAX }, "teams", Infinity);
+
+// ListSessions searches for a part of a name, but a link means exactly one session, client or identity.
+function sessionFilter(query) {
+  const search = (query.get("search") || "").trim(), client = query.get("client"), identity = query.get("identity");
+  if (/^s_[0-9a-f]{32}$/.test(search)) return { search, isId: true, keeps: (session) => session.session_id === search };
+  return { search: client || identity || search, client, identity,
+    keeps: (session) => (!client || session.client === client) && (!identity || session.identity === identity) };
+}
+
+// A page that shows a part of the record sets `record.query`. That feed has its own requests, because they wait for every node.
 const pages = {
   async overview() {
     const placement = await loadPlacement().catch(() => null);
     return () => {
       const { health, deadlocks, busyClients, recentLosses } = feeds;
       const width = Math.max(280, Math.min(main.clientWidth - 40, main.clientWidth >= 900 ? main.clientWidth / 2 - 60 : Infinity));
-      if (health.value) show(main, ...views.overview({ ...health.value, history: state.history, placement, waits: deadlocks, clients: busyClients, losses: recentLosses }, act, Math.round(width)));
+      if (health.value) show(main, ...views.overview({ ...health.value, history: state.history, placement, waits: deadlocks, clients: busyClients, losses: recentLosses,
+        refusals: teams.refusals(feeds.teams.current) }, act, Math.round(width)));
     };
   },
-  async names(query) {
+  async names(query, record) {
     const prefix = query.get("prefix") || "", name = query.get("name"), tier = query.get("tier") || "STRICT";
     frame("Names", "Show", textField("prefix", "Prefix", "Prefix, e.g. invoice/"),
       h("select", { name: "tier", "aria-label": "Tier", change: (event) => event.target.form.requestSubmit() },
@@ -203,11 +254,9 @@ const pages = {
     const listNames = (more) => getPages("LockService/List", { prefix, tier, ...pageOf(query), ...more }, "items", PAGE_SIZE);
     // During a move, show what this node has. The page names the clusters that the list lacks.
     const list = await part(listNames().catch((error) => (error.reason === "NAME_MOVING" ? listNames({ stale_ok: true }) : Promise.reject(error))));
-    // The history first: a hold that has ended there cannot be in the description. Without Redis, each lock is strict.
-    const isStrict = tier === "STRICT" || feeds.health.value?.monitor.gateway.redis?.length === 0;
-    const { value: past } = name && isStrict ? await part(get("LockService/History", { name, max: 20 })) : {};
     const { value: lock, error } = name ? await part(get("LockService/Describe", { name, tier })) : {};
-    return () => fillFrame([error ? views.unavailableLock(name, error, act) : lock && views.described(lock, act), past && lock && views.pastHolds(past, lock)],
+    record.query = lock?.tier === "STRICT" ? { name, page_size: EVENTS } : null;
+    return () => fillFrame([error ? views.unavailableLock(name, error, act) : lock && views.described(lock, act), record.query && views.history(record, lock, act)],
       list.error ? [views.unavailable(list.error, act)] : views.names(lock ? views.withDescribed(list.value, lock) : list.value, { ...scopeOf(query), tier }, act));
   },
   async waits(query) {
@@ -225,9 +274,9 @@ const pages = {
     return () => fillFrame([], views.losses(list, feeds.health.value?.status.cluster, scopeOf(query), act));
   },
   async sessions(query) {
-    const search = (query.get("search") || "").trim(), isId = /^s_[0-9a-f]{32}$/.test(search);
+    const filter = sessionFilter(query), { search, isId } = filter;
     frame("Sessions", "Search", textField("search", "Search", "Client, identity or session ID"));
-    const list = await getPages("AdminService/ListSessions", { search, ...(isId ? {} : pageOf(query)) }, "sessions", isId ? 1 : PAGE_SIZE);
+    const list = await getPages("AdminService/ListSessions", { search, ...(isId ? {} : pageOf(query)) }, "sessions", isId ? 1 : PAGE_SIZE, filter.keeps);
     if (isId) list.next_page_token = "";
     const isOnly = search && list.sessions.length === 1 && !query.has("page");
     const session_id = isId ? search : isOnly ? list.sessions[0].session_id : null;
@@ -236,8 +285,17 @@ const pages = {
       return null;
     });
     const nextLocks = (page) => go("sessions", { search: session_id, page });
-    return () => fillFrame([], [...views.sessions(list, search, !isId && query.has("page"), act),
+    return () => fillFrame([], [...views.sessions(list, filter, { ...scopeOf(query), isLaterPage: !isId && query.has("page") }, act),
       ...(locks ? views.sessionLocks(locks, scopeOf(query), { ...act, page: nextLocks }) : [])]);
+  },
+  async teams(query, record) {
+    const list = await listTeams(), wanted = query.get("team");
+    const team = wanted ? list.teams.find(({ identity }) => identity === wanted) : list.only_own ? list.teams[0] : null;
+    record.query = team && { sources: true, identity: team.identity, page_size: PAGE_SIZE_MAX };
+    return () => {
+      const nowMs = feeds.health.value?.monitor.now_ms ?? Date.now();
+      show(main, ...(team ? [teams.team(team, nowMs), teams.sources(record, act)] : [teams.all(list, wanted, nowMs)]));
+    };
   },
 };
 
@@ -259,6 +317,14 @@ async function loadHealth() {
 // Only for administrators: each refused request is a line in the audit log.
 async function loadBusyClients() {
   return place().page === "overview" && feeds.health.current?.monitor.is_admin ? get("AdminService/ListBusyClients") : null;
+}
+
+async function loadTeams() {
+  return feeds.health.current.monitor.has_rules ? listTeams() : null;
+}
+
+function loadRecord({ query }) {
+  return getPages("AdminService/ListRecord", query, ...(query.sources ? ["sources", SOURCES_MAX] : ["events", EVENTS]));
 }
 
 // By the node's clock, because the browser's may be wrong.
@@ -290,7 +356,7 @@ async function loadDeadlocks(watch) {
   return { ...list, lastingCycles: watch.lasting(list, performance.now()) };
 }
 
-// All that the page has fetched for the present user. openPage() adds `content`.
+// All that the page has fetched for the present user. openPage() adds `content` and `record`.
 let feeds, isDrawn = false;
 
 // The next user may have other rights, so nothing that was fetched or requested before may be shown.
@@ -301,7 +367,8 @@ function startAfresh(signedOut = null) {
     health: new Feed(EVERY_MS, loadHealth, onAnswer),
     deadlocks: new Feed(WAITS_EVERY_MS, () => loadDeadlocks(watch), onAnswer),
     busyClients: new Feed(EVERY_MS, loadBusyClients, onAnswer),
-    recentLosses: new Feed(LOSSES_EVERY_MS, loadRecentLosses, onAnswer),
+    recentLosses: new Feed(SEARCH_EVERY_MS, loadRecentLosses, onAnswer),
+    teams: new Feed(TEAMS_EVERY_MS, loadTeams, onAnswer),
     placement: new Feed(PLACEMENT_EVERY_MS, loadPlacement, onAnswer),
   };
   isPressed = false;
@@ -314,19 +381,23 @@ const frequentFeeds = () => [feeds.health, feeds.content, feeds.deadlocks, feeds
 function tick() {
   if (!document.hidden && !state.mustSignIn) {
     for (const feed of frequentFeeds()) feed.poll();
-    if (feeds.health.current) (place().page === "overview" ? feeds.recentLosses : feeds.placement).poll();
+    if (feeds.record.query) feeds.record.poll();
+    if (feeds.health.current) for (const feed of place().page === "overview" ? [feeds.recentLosses, feeds.teams] : [feeds.placement]) feed.poll();
   }
   draw();
 }
 
 function refresh() {
-  for (const feed of frequentFeeds()) feed.expire();
+  for (const feed of [...frequentFeeds(), feeds.record]) feed.expire();
   tick();
 }
 
 function openPage() {
+  claimHistoryEntry();
   const { page, query } = place();
-  feeds.content = new Feed(EVERY_MS, () => pages[page](query), onAnswer);
+  const record = new Feed(page === "teams" ? SEARCH_EVERY_MS : HISTORY_EVERY_MS, () => loadRecord(record), onAnswer);
+  feeds.record = record;
+  feeds.content = new Feed(EVERY_MS, () => pages[page](query, record), onAnswer);
   main.replaceChildren();
   for (const link of document.querySelectorAll("nav a")) {
     if (link.hash === "#" + page) link.setAttribute("aria-current", "page");
@@ -393,12 +464,20 @@ function draw() {
 }
 
 dialog.addEventListener("close", () => {
+  if (state.sending && !dialog.open) dialog.showModal(); // in a browser that does not know `closedby`
   if (!dialog.open) dialog.replaceChildren(); // it has a secret, or a lock's name
   draw();
 });
 document.getElementById("sign").addEventListener("click", () => (credential.isSet() ? signOut() : signIn()));
 document.addEventListener("visibilitychange", tick);
 window.addEventListener("hashchange", openPage);
+window.addEventListener("popstate", claimHistoryEntry); // a new entry can have the same URL
+// The browser may keep a page that is left, and show it again after Back, when another user has signed in.
+window.addEventListener("pagehide", () => {
+  closeDialog();
+  for (const id of ["main", "notices", "age", "identity"]) document.getElementById(id).replaceChildren();
+});
+window.addEventListener("pageshow", (event) => event.persisted && startAfresh());
 window.addEventListener("resize", () => { isDrawn = false; });
 setInterval(tick, TICK_MS);
 startAfresh();

@@ -56,14 +56,13 @@ export async function get(path, query = {}) {
   });
 }
 
-// A page of a list can be empty without being the last. Joins pages until there are `wanted` items in the field `key`.
-export async function getPages(path, query, key, wanted) {
-  let all = await get(path, query);
-  while (all.next_page_token && all[key].length < wanted) {
-    const next = await get(path, { ...query, page_token: all.next_page_token });
-    all = { ...next, [key]: all[key].concat(next[key]) };
+// A page of a list can be empty without being the last. Joins pages until the field `key` has `wanted` items that `keeps` accepts.
+export async function getPages(path, query, key, wanted, keeps = () => true) {
+  const items = [];
+  for (let page = await get(path, query); ; page = await get(path, { ...query, page_token: page.next_page_token })) {
+    items.push(...page[key].filter(keeps));
+    if (!page.next_page_token || items.length >= wanted) return { ...page, [key]: items };
   }
-  return all;
 }
 
 export async function post(path, body) {
@@ -97,12 +96,13 @@ export function timestamp(unixMs) {
   return `${local} ${minutes < 0 ? "-" : "+"}${iso(60000 * Math.abs(minutes)).slice(11, 16)}`;
 }
 
-// On a phone, rows with more than three columns are shown as cards. A column: [title, function from row to cell, "number"?].
+// Rows are shown as cards if they have more than three columns on a phone, or more than seven on a tablet.
+// A column: [title, function from row to cell, "number"?].
 // A column is left out if all its cells are null.
 export function table(allColumns, rows, empty) {
   const columns = allColumns.filter(([, cell]) => rows.some((row) => cell(row) !== null));
   if (rows.length === 0) return h("p", { class: "empty" }, empty);
-  return h("table", { class: columns.length > 3 ? "cards" : undefined },
+  return h("table", { class: columns.length > 7 ? "cards wide" : columns.length > 3 ? "cards" : undefined },
     h("thead", {}, h("tr", {}, columns.map(([title, , kind]) => h("th", { class: kind }, title)))),
     h("tbody", {}, rows.map((row) => h("tr", {}, columns.map(([title, cell, kind]) =>
       tableCell(title, kind, cell(row) ?? (title ? "–" : "")))))));
