@@ -10,8 +10,6 @@
 #define QUERIES_MAX 64
 /* Queries take turns of this many steps, so that a long one does not delay a short one. */
 #define TURN_WORK 2000
-/* Each node has its own time for the same event, so the gateway makes the exact cut. */
-#define CLOCK_SKEW_MS 60000
 
 struct record_query {
     struct fl_list in_node;
@@ -167,11 +165,12 @@ static void add_query(struct fl_node *node, struct link *link, const struct fl_r
         .node = node, .link = link, .request = {.type = request->type, .tag = request->tag}};
     fl_arena_init(&query->texts);
     query->request.identity = copy_text(query, request->identity);
+    /* The gateway applies the query's `since_unix_ms`. A follower that was stalled has a late time
+     * for an event, and only the other nodes' rows can correct that time. */
     query->search = (struct fl_record_search){
         .filter = {copy_text(query, request->name), copy_text(query, fl_str_from(q->identity)),
                    request->is_prefix, q->only_lost, q->sources},
-        .since_unix_ms = later_of(later_of(q->since_unix_ms, CLOCK_SKEW_MS) - CLOCK_SKEW_MS,
-                                  fl_node__record_oldest_ms(node)),
+        .since_unix_ms = fl_node__record_oldest_ms(node),
         .max = (q->page_size != 0 ? q->page_size : FL_PAGE_DEFAULT) + 1,
         .accepts = may_read_row,
         .ctx = query};
