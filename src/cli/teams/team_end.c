@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include <fencelock/inspect.h>
+#include <fencelock/teams.h>
 
 #include "base/buf.h"
 
@@ -20,6 +21,7 @@ struct ending {
     const char *by, *reason;
     struct fl_buf ids; /* ID_SIZE bytes each */
     size_t n_sessions, n_leases, n_holds, n_waits;
+    bool sees_only_own; /* The caller lacks the right `admin`. */
     atomic_size_t next, n_ended;
     atomic_bool has_failed;
     struct fl_error_info error; /* of the first call that failed */
@@ -49,12 +51,51 @@ static int find_sessions(struct ending *ending, const char *team)
         fl_session_listing_free(previous);
         if (r < 0)
             return r;
+        ending->sees_only_own |= fl_session_listing_is_only_own(page);
         for (size_t i = 0; i < page->n_items; i++)
             if (strcmp(page->items[i].identity, team) == 0)
                 add_session(ending, &page->items[i]);
     } while (page->next_page[0] != '\0');
     fl_session_listing_free(page);
     return 0;
+}
+
+/* Returns the exit code: 0 if the access document has the team. */
+static int check_team_exists(const struct cli_common *common, const char *team)
+{
+    struct fl_team_listing *page = NULL;
+    struct fl_error_info error;
+    bool is_found = false;
+
+    do {
+        struct fl_team_listing *previous = page;
+        int r = fl_list_teams(common->client, page != NULL ? page->next_page : NULL, &page, &error);
+
+        fl_team_listing_free(previous);
+        if (r < 0)
+            return cli_request_error(common, &error);
+        for (size_t i = 0; i < page->n_items; i++)
+            is_found |= strcmp(page->items[i].identity, team) == 0;
+    } while (!is_found && page->next_page[0] != '\0');
+    fl_team_listing_free(page);
+    return is_found ? 0
+                    : cli_error("the access document has no team \"%s\", and no session or lease "
+                                "has that identity: see \"fencelock team ls\"",
+                                team);
+}
+
+/* Returns the exit code. An empty list must not look like success if the caller cannot see the
+ * team's sessions, or has mistyped its name. */
+static int find_team(const struct cli_common *common, struct ending *ending, const char *team)
+{
+    if (find_sessions(ending, team) < 0)
+        return cli_request_error(common, &ending->error);
+    if (ending->sees_only_own) {
+        cli_error("cannot list the sessions of \"%s\": this command needs the right \"admin\"",
+                  team);
+        return CLI_EXIT_DENIED;
+    }
+    return ending->ids.len == 0 ? check_team_exists(common, team) : 0;
 }
 
 static void *end_sessions(void *ctx)
@@ -128,13 +169,12 @@ int cli_end_team(const struct cli_common *common, const char *name,
 {
     char operator_name[160];
     struct ending ending = {.client = common->client, .by = options->by, .reason = options->reason};
-    int code = 0;
+    int code;
 
     if (ending.by == NULL)
         ending.by = cli_operator_name(operator_name, sizeof operator_name);
-    if (find_sessions(&ending, name) < 0)
-        code = cli_request_error(common, &ending.error);
-    else if (!common->json)
+    code = find_team(common, &ending, name);
+    if (code == 0 && !common->json)
         print_counts(&ending, name);
     if (code == 0 && ending.ids.len != 0 && options->is_confirmed)
         code = end_and_report(common, &ending);

@@ -116,6 +116,14 @@ class Ending(Leaking):
         wait_for(lambda: any("what=EndSession" in line and 'reason="incident 7"' in line and 'who="ops"' in line
                              for line in self.bed.log(1).splitlines()), "the reason in the audit log")
 
+    def test_it_refuses_a_caller_who_cannot_see_the_team_and_an_unknown_name(self) -> None:
+        self.start_teams()
+        self.stub("leaky").create_session()
+        refused = self.tool("team", "end", "leaky", "--yes", "--reason=x", who="small", code=77)
+        self.assertEqual(refused.stdout, "")
+        self.assertIn('"admin"', refused.stderr)
+        self.assertIn('no team "Leaky"', self.tool("team", "end", "Leaky", "--yes", "--reason=x", code=70).stderr)
+
 
 if __name__ == "__main__":
     unittest.main()
