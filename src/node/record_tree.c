@@ -327,6 +327,7 @@ void fl_record_put_pattern(struct fl_buf *out, struct fl_str name)
 /* Each number of the address is a level, so that a busy network cannot push out a stranger. */
 static void add_source(struct fl_record_path *path, const struct fl_loss_line *event)
 {
+    path->keys[0] = KEY_EVENTS; /* even for a loss, so that each source has one leaf */
     path->keys[path->n++] = KEY_SOURCES;
     path->keys[path->n++] = short_key_of(event->secret);
     for (struct fl_str rest = event->address; rest.len != 0 && path->n < FL_RECORD_DEPTH_MAX - 1;)
@@ -439,7 +440,7 @@ struct fl_record_decision fl_record_tree_count(struct fl_record_tree *tree,
     leaf = find_path(tree, &path);
     count_for_pattern(leaf != NULL ? leaf : need_pattern(tree, &path, event->at_unix_ms), event,
                       &decision);
-    if (!is_loss && event->address.len != 0) {
+    if (event->address.len != 0) {
         path.n = IDENTITY;
         add_source(&path, event);
         count_for_source(need_path(tree, &path), event->at_unix_ms, &decision);

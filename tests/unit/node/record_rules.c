@@ -240,6 +240,16 @@ TEST_WITH(a_source_keeps_its_first_events_and_one_a_day_even_in_a_flood, struct 
                      2);
 }
 
+TEST_WITH(a_source_whose_locks_were_only_lost_is_listed, struct story *s)
+{
+    s->next.address = FL_STR("10.0.0.1");
+    s->next.outcome = FL_RECORD_LOST;
+    add(s, "job", 1);
+    assert_int_equal(search(s, (struct fl_record_filter){.is_prefix = true, .only_sources = true}),
+                     1);
+    assert_int_equal(rows_of(s, "job"), 1);
+}
+
 TEST_WITH(the_heaviest_branch_loses_its_oldest_rows, struct story *s)
 {
     shrink(s, 50000);
