@@ -323,6 +323,7 @@ static void add_source(struct fl_record_list *list, const struct fl_loss_line *c
                        size_t n, const struct fl_rules *rules)
 {
     const struct fl_loss_line *first = rows[0];
+    bool may_be_seen_since = false;
     FL_WIRE_NEW(list->arena, source, ListRecordResponse__Source, LIST_RECORD_RESPONSE__SOURCE);
 
     for (size_t i = 0; i < n; i++) {
@@ -330,6 +331,7 @@ static void add_source(struct fl_record_list *list, const struct fl_loss_line *c
             first = rows[i];
         if (source->last_seen_unix_ms < rows[i]->counts.last_ms)
             source->last_seen_unix_ms = rows[i]->counts.last_ms;
+        may_be_seen_since |= rows[i]->counts.flood_ms >= list->request.since_unix_ms;
     }
     source->identity = text_of(list, first->identity);
     source->secret_id = text_of(list, first->secret);
@@ -337,7 +339,7 @@ static void add_source(struct fl_record_list *list, const struct fl_loss_line *c
     source->first_seen_unix_ms = first->counts.first_ms;
     if (fl_rules_allow(rules, list->reader, FL_RIGHT_READ, first->name))
         source->first_name = text_of(list, first->name);
-    if (source->last_seen_unix_ms >= list->request.since_unix_ms &&
+    if ((source->last_seen_unix_ms >= list->request.since_unix_ms || may_be_seen_since) &&
         fl_call_shows_origin(rules, list->reader, first->identity))
         APPEND(list, record.sources, record.n_sources, source);
 }

@@ -223,7 +223,7 @@ static void load_into_tree(struct fl_record_book *book, const struct fl_loss_lin
     if (branch != NULL && line->kind == FL_LOSS_LINE_COUNTS) {
         fl_record_tree_merge(branch, &line->counts, now_unix_ms);
     } else if (branch != NULL && branch->is_leaf) {
-        fl_record_tree_recount(branch, line->at_unix_ms);
+        fl_record_tree_recount(branch, line->at_unix_ms, now_unix_ms);
         keep_row(book, branch, line);
     }
 }

@@ -494,10 +494,20 @@ Branch *fl_record_tree_restore(struct fl_record_tree *tree, const struct fl_reco
     return need_path(tree, path);
 }
 
-void fl_record_tree_recount(Branch *leaf, uint64_t at_unix_ms)
+/* Counts are saved only at the first event of each hour, so later events of that hour are lost. */
+static void assume_whole_hour(struct fl_record_counts *counts, uint64_t at_unix_ms,
+                              uint64_t now_unix_ms)
+{
+    uint64_t hour_end_ms = (at_unix_ms / FL_RECORD_HOUR_MS + 1) * FL_RECORD_HOUR_MS - 1;
+
+    raise_to(&counts->flood_ms, hour_end_ms < now_unix_ms ? hour_end_ms : now_unix_ms);
+}
+
+void fl_record_tree_recount(Branch *leaf, uint64_t at_unix_ms, uint64_t now_unix_ms)
 {
     if (leaf->is_source) {
         count_in_total(&leaf->counts, at_unix_ms);
+        assume_whole_hour(&leaf->counts, at_unix_ms, now_unix_ms);
         return;
     }
     (void)count_in_hour(&leaf->counts, at_unix_ms, 1);
@@ -508,11 +518,13 @@ void fl_record_tree_merge(Branch *branch, const struct fl_record_counts *saved,
                           uint64_t now_unix_ms)
 {
     struct fl_record_counts *counts = &branch->counts;
-    uint64_t hour_end_ms = (saved->flood_ms / FL_RECORD_HOUR_MS + 1) * FL_RECORD_HOUR_MS - 1;
 
     if (saved->flood_ms != 0)
-        raise_to(&counts->flood_ms, hour_end_ms < now_unix_ms ? hour_end_ms : now_unix_ms);
-    raise_to(&counts->missing_ms, counts->flood_ms);
+        assume_whole_hour(counts, saved->flood_ms, now_unix_ms);
+    if (!branch->is_source)
+        raise_to(&counts->missing_ms, counts->flood_ms);
+    else if (saved->last_ms != 0)
+        assume_whole_hour(counts, saved->last_ms, now_unix_ms);
     raise_to(&counts->missing_ms, saved->missing_ms);
     raise_to(&counts->unsorted_missing_ms, saved->unsorted_missing_ms);
     raise_to(&counts->events, saved->events);

@@ -80,9 +80,10 @@ struct fl_record_path fl_record_path_of(const struct fl_record_branch *branch);
 struct fl_record_branch *fl_record_tree_restore(struct fl_record_tree *tree,
                                                 const struct fl_record_path *path);
 /* Counts a saved event, so that a restart does not reset the limits. */
-void fl_record_tree_recount(struct fl_record_branch *leaf, uint64_t at_unix_ms);
+void fl_record_tree_recount(struct fl_record_branch *leaf, uint64_t at_unix_ms,
+                            uint64_t now_unix_ms);
 /* Merges saved counts into the branch's. A flood is saved once an hour, so it is assumed to have
- * lasted until the end of that hour, or until now. */
+ * lasted until the end of that hour, or until now. The same applies to a source. */
 void fl_record_tree_merge(struct fl_record_branch *branch, const struct fl_record_counts *saved,
                           uint64_t now_unix_ms);
 /* Notes that events up to this time may be missing under any name. It does not apply to losses. */

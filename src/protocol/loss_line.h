@@ -70,7 +70,9 @@ struct fl_record_counts {
     uint64_t missing_ms; /* The newest event that belongs here and has no row. */
     /* The same for an event that was not sorted by its key, so that it may belong to any child. */
     uint64_t unsorted_missing_ms;
-    uint64_t flood_ms;                    /* The newest event of a pattern that was only counted. */
+    /* The newest event of a pattern that was only counted. For a source, the time until which an
+     * earlier process may have counted events without saving them. */
+    uint64_t flood_ms;
     uint64_t events, first_ms, last_ms;   /* All events of a source. */
     uint32_t hour, in_hour, in_last_hour; /* The events of a pattern, or the rows of an identity. */
 };

@@ -3,6 +3,7 @@ import http.client
 import json
 import ssl
 import tempfile
+import time
 import unittest
 
 from rig import Bed, wait_for
@@ -115,6 +116,19 @@ class Incidents(unittest.TestCase):
                               ("127.0.0.1", PAY_SECRET_ID, "pay/invoice/INV-0")])
         self.assertEqual([hold["address"] for hold in self.settled("pay", "pay/ledger")["holds"]], [STRANGER])
         self.assertEqual([e["address"] for e in self.settled("pay", "pay/invoice/INV-55102")["events"]], [STRANGER])
+
+    def test_a_restart_does_not_hide_a_source_that_was_seen_since(self) -> None:
+        pay = self.stub("pay")
+        for i in range(3):
+            pay.Acquire(name=f"pay/{i}", lease_ms=600000, client="worker")
+        self.bed.converged()
+        since_ms = int(time.time() * 1000) + 1
+        wait_for(lambda: time.time() * 1000 > since_ms, "the next millisecond")
+        pay.Acquire(name="pay/only-counted", lease_ms=600000, client="worker")
+        self.restart_in_turn()
+        pay = self.stub("pay")
+        self.assertEqual(len(pay.ListRecord(sources=True, since_unix_ms=since_ms).sources), 1)
+        self.assertEqual(len(pay.ListRecord(sources=True, since_unix_ms=int(time.time() * 1000) + 1).sources), 0)
 
     def test_a_team_reads_only_its_own_names_and_sources(self) -> None:
         stubs = {who: self.stub(who) for who in ("pay", "shop", "auditor")}
