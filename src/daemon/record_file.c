@@ -20,6 +20,8 @@
 
 /* A file gets this large only if its rewrites keep failing. Nothing more is written or read. */
 #define FILE_BYTES_MAX (UINT64_C(256) << 20)
+/* Rewrites normally keep a file below this size. */
+#define NEARLY_FULL_BYTES (UINT64_C(160) << 20)
 /* The maximum size of one write. Batches should be large, because each write reopens the file in
  * case somebody has deleted it. */
 #define BATCH_BYTES (128 * 1024)
@@ -45,6 +47,7 @@ static char paths[FILES][PATH_MAX];
 
 static struct fl_line_queue queue;
 static atomic_bool has_dropped_lines;
+static _Atomic uint64_t record_bytes; /* at the last write */
 static bool is_rewriting;
 
 static bool has_room(int file)
@@ -64,6 +67,7 @@ static bool append_to(enum file which, struct fl_str text, int flags)
     int file = open(paths[which], O_WRONLY | O_APPEND | O_CLOEXEC | OPEN_FLAGS | flags, 0600);
     int error = ENOSPC;
     bool is_written = false;
+    struct stat status;
 
     if (file < 0)
         return false;
@@ -71,6 +75,8 @@ static bool append_to(enum file which, struct fl_str text, int flags)
         is_written = fl_system_write_all(file, text.data, text.len) == text.len;
         error = errno;
     }
+    if (which == RECORD && fstat(file, &status) == 0)
+        record_bytes = (uint64_t)status.st_size;
     close(file);
     errno = error;
     return is_written;
@@ -203,6 +209,11 @@ static bool has_failed(void)
     return atomic_exchange(&has_dropped_lines, false);
 }
 
+static bool is_nearly_full(void)
+{
+    return record_bytes >= NEARLY_FULL_BYTES;
+}
+
 /* Waits briefly for the queued lines. fl_line_queue_flush() is not used, because it could wait for
  * several seconds. */
 static void await_writes(void)
@@ -223,6 +234,7 @@ struct reading {
     bool is_delivered;
     atomic_bool is_read;
     bool has_more;
+    int error; /* an errno, or 0 */
     size_t len;
     char text[PIECE_BYTES];
 };
@@ -233,9 +245,12 @@ static void read_piece(struct fl_background_task *task)
 {
     struct reading *piece = FL_CONTAINER_OF(task, struct reading, task);
     int file = open(paths[piece->file], O_RDONLY | O_CLOEXEC | OPEN_FLAGS);
-    ssize_t len = file >= 0 ? pread(file, piece->text, PIECE_BYTES, (off_t)piece->offset) : 0;
+    ssize_t len = file >= 0 ? pread(file, piece->text, PIECE_BYTES, (off_t)piece->offset) : -1;
     size_t whole = len > 0 ? (size_t)len : 0;
 
+    /* A path that is missing, or is not a regular file, has no lines that could be lost. */
+    if (len < 0 && errno != ENOENT && errno != ELOOP && errno != ESPIPE && errno != EISDIR)
+        piece->error = errno;
     while (whole != 0 && piece->text[whole - 1] != '\n')
         whole--;
     piece->has_more = len == PIECE_BYTES && piece->offset < FILE_BYTES_MAX;
@@ -271,6 +286,14 @@ static void start_reading(enum file file, uint64_t offset)
     (void)fl_background_task_start(&reading->task); /* a failure looks like a read that hangs */
 }
 
+static enum fl_record_piece give_up_reading(void)
+{
+    bool is_record = reading->file == RECORD;
+
+    end_reading();
+    return is_record ? FL_RECORD_PIECE_FAILED : FL_RECORD_PIECE_END;
+}
+
 static enum fl_record_piece read_next(struct fl_str *ret_text)
 {
     if (reading != NULL && reading->is_delivered)
@@ -279,6 +302,13 @@ static enum fl_record_piece read_next(struct fl_str *ret_text)
     if (reading == NULL)
         return FL_RECORD_PIECE_END;
     if (reading->is_read) {
+        if (reading->error != 0) {
+            fl_warn("daemon",
+                    "cannot read %s: %s. This node's earlier history is incomplete until its next "
+                    "start",
+                    paths[reading->file], strerror(reading->error));
+            return give_up_reading();
+        }
         reading->is_delivered = true;
         *ret_text = (struct fl_str){reading->text, reading->len};
         return reading->file == RECORD ? FL_RECORD_PIECE_SAVED : FL_RECORD_PIECE_OLD;
@@ -287,15 +317,15 @@ static enum fl_record_piece read_next(struct fl_str *ret_text)
         return FL_RECORD_PIECE_PENDING;
     fl_warn("daemon", "cannot read %s in time: continuing without this node's earlier history",
             paths[reading->file]);
-    end_reading();
-    return FL_RECORD_PIECE_END;
+    return give_up_reading();
 }
 
 void fl_record_file_attach(const char *directory, struct fl_node *node)
 {
     static const struct fl_line_sink sink = {
         .write = write_lines, .describe_gap = describe_gap, .batch_bytes = BATCH_BYTES};
-    static const struct fl_record_file file = {read_next, save_lines, has_saved_all, has_failed};
+    static const struct fl_record_file file = {read_next, save_lines, has_saved_all, has_failed,
+                                               is_nearly_full};
 
     for (enum file i = 0; i < FILES; i++)
         snprintf(paths[i], sizeof paths[i], "%s/%s", directory, file_names[i]);

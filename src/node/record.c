@@ -1,5 +1,6 @@
 #include "node/record.h"
 
+#include "base/log.h"
 #include "node/internal.h"
 
 /* Lines are saved in each tick, or once they have this size. */
@@ -51,6 +52,12 @@ static void write_line(struct fl_node *node, struct fl_loss_line *line)
         save_lines(&node->record);
 }
 
+static void end_loading_early(struct fl_record *record)
+{
+    record->has_unread_lines = record->piece != FL_RECORD_PIECE_OLD;
+    record->piece = FL_RECORD_PIECE_END;
+}
+
 void fl_node__record_add(struct fl_node *node, struct fl_loss_line *line)
 {
     struct fl_record *record = &node->record;
@@ -60,8 +67,11 @@ void fl_node__record_add(struct fl_node *node, struct fl_loss_line *line)
         return;
     }
     fl_loss_line_put(&record->deferred, node->instance, line);
-    if (record->deferred.len > DEFERRED_BYTES_MAX)
-        record->piece = FL_RECORD_PIECE_END;
+    if (record->deferred.len > DEFERRED_BYTES_MAX && record->piece != FL_RECORD_PIECE_END) {
+        fl_warn("node", "loading the record takes too long: this node's earlier history is "
+                        "incomplete until its next start");
+        end_loading_early(record);
+    }
 }
 
 static void set_recording(struct fl_node *node, bool is_recording)
@@ -202,6 +212,8 @@ static void load_some(struct fl_node *node)
         record->piece = record->file->read(&record->unloaded);
         if (record->piece == FL_RECORD_PIECE_PENDING)
             node->work_left = 0;
+        if (record->piece == FL_RECORD_PIECE_FAILED)
+            end_loading_early(record);
     } else if (record->piece == FL_RECORD_PIECE_SAVED) {
         fl_record_book_load(&record->book, node->instance, take_lines(&record->unloaded),
                             fl_node__record_now(node));
@@ -237,7 +249,11 @@ void fl_node__record_tick(struct fl_node *node)
 
     if (record->file != NULL && record->is_recording && !record->is_loading) {
         record->book.is_file_damaged |= record->file->has_failed();
-        if (record->file->has_saved_all())
+        if (record->has_unread_lines && record->file->is_nearly_full()) {
+            record->has_unread_lines = false;
+            record->book.is_file_damaged = true;
+        }
+        if (!record->has_unread_lines && record->file->has_saved_all())
             fl_record_book_rewrite(&record->book, node->instance, fl_node__record_now(node));
     }
     save_lines(record);

@@ -12,6 +12,7 @@ enum fl_record_piece {
     FL_RECORD_PIECE_PENDING, /* The disk has not answered yet. */
     FL_RECORD_PIECE_SAVED,   /* Whole lines of the record's file. */
     FL_RECORD_PIECE_OLD,     /* Whole lines of 0.13.0's list of lost locks. These come last. */
+    FL_RECORD_PIECE_FAILED,  /* The rest of the record's file cannot be read. Nothing follows. */
     FL_RECORD_PIECE_END,
 };
 
@@ -24,6 +25,8 @@ struct fl_record_file {
     bool (*has_saved_all)(void);
     /* Whether a line was dropped since the last call. */
     bool (*has_failed)(void);
+    /* Whether the file will soon take no more lines, unless it is rewritten. */
+    bool (*is_nearly_full)(void);
 };
 
 struct fl_record {
@@ -38,6 +41,9 @@ struct fl_record {
     /* The file is loaded in time slices, while the node already grants locks. New lines wait in
      * `deferred` meanwhile, and queries wait too. */
     bool is_loading;
+    /* Loading has ended early. A rewrite would drop the lines that the next start can still read.
+     */
+    bool has_unread_lines;
     enum fl_record_piece piece;
     struct fl_str unloaded; /* The rest of that piece. */
     struct fl_buf deferred;

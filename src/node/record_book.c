@@ -248,6 +248,7 @@ static void load_span(struct fl_record_book *book, const struct fl_loss_line *li
         open_span(book,
                   (struct fl_loss_span){line->place.index, line->place.sub, line->at_unix_ms});
     book->rewritten_bytes = book->file_bytes;
+    book->imported_unix_ms = book->n_spans != 0 ? book->claimed_import_unix_ms : 0;
 }
 
 /* The rows and counts that a rewrite copies have no previous line. */
@@ -262,7 +263,7 @@ static void load_line(struct fl_record_book *book, const struct fl_loss_line *li
         load_into_tree(book, line, now_unix_ms);
     if (line->kind == FL_LOSS_LINE_REWRITE) {
         book->checksum = line->previous;
-        book->imported_unix_ms = line->place.index;
+        book->claimed_import_unix_ms = line->place.index;
     } else if (line->kind == FL_LOSS_LINE_SPAN) {
         load_span(book, line);
     } else if (is_in_tree ? line->previous != 0 : line->kind <= FL_LOSS_LINE_END) {

@@ -46,6 +46,8 @@ struct fl_record_book {
     uint64_t file_bytes, rewritten_bytes, rewritten_unix_ms;
     uint64_t imported_unix_ms;  /* The time of the last line from 0.13.0 that the file has. */
     uint64_t importing_unix_ms; /* The same for the book. */
+    /* What the file's first line claims for `imported_unix_ms`. It applies only with the spans. */
+    uint64_t claimed_import_unix_ms;
     bool is_rewriting;
     struct fl_record_walk rewrite;
     struct fl_buf details; /* scratch */

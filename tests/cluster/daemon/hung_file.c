@@ -1,5 +1,7 @@
-/* A library for LD_PRELOAD. Opening a file whose path contains HUNG_FILE never returns. */
+/* A library for LD_PRELOAD. Opening a file whose path contains HUNG_FILE never returns.
+ * Opening one whose path contains UNREADABLE_FILE for reading fails. */
 #undef _FORTIFY_SOURCE /* it would define open() */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -8,7 +10,7 @@
 
 __attribute__((visibility("default"))) int open(const char *path, int flags, ...)
 {
-    const char *hung = getenv("HUNG_FILE");
+    const char *hung = getenv("HUNG_FILE"), *unreadable = getenv("UNREADABLE_FILE");
     va_list arguments;
     mode_t mode;
 
@@ -17,5 +19,9 @@ __attribute__((visibility("default"))) int open(const char *path, int flags, ...
     va_end(arguments);
     while (hung != NULL && strstr(path, hung) != NULL)
         pause();
+    if (unreadable != NULL && strstr(path, unreadable) != NULL && (flags & O_ACCMODE) == O_RDONLY) {
+        errno = EIO;
+        return -1;
+    }
     return openat(AT_FDCWD, path, flags, mode);
 }

@@ -207,6 +207,21 @@ class Damage(OneNode):
         self.assertEqual(self.names(), ["L"])
         self.stop()
 
+    def test_a_read_error_at_one_start_destroys_nothing(self) -> None:
+        self.lose("first")
+        self.await_saved("first")
+        self.stop()
+        self.file.with_name("lost-locks").write_bytes(self.file.read_bytes())  # an import causes a rewrite
+        with mock.patch.dict(os.environ, LD_PRELOAD="libhung_file.so", LD_LIBRARY_PATH=f"{BUILD}/tests/cluster",
+                             UNREADABLE_FILE="/record"):
+            self.start()
+        self.lose("second")
+        self.await_saved("second")
+        self.stop()
+        self.start()
+        self.assertEqual(self.names(), ["second", "first"])
+        self.assertIn(f"cannot read {self.file}: ", self.bed.log(1))
+
     def test_a_file_that_has_grown_is_rewritten_without_losing_a_row(self):
         self.lose("first")
         self.await_saved("first")

@@ -355,6 +355,22 @@ TEST_WITH(old_losses_are_imported_once_and_vouch_for_nothing_else, struct story 
     fl_buf_deinit(&old);
 }
 
+TEST_WITH(old_losses_are_imported_again_if_the_file_has_lost_them, struct story *s)
+{
+    struct fl_loss_line loss = {FL_LOSS_LINE_LOST, .place = {5, 0},
+                                .at_unix_ms = s->next.at_unix_ms - 1, .name = FL_STR("job")};
+    struct fl_buf old = FL_BUF_INIT;
+
+    fl_loss_line_put(&old, INSTANCE, &loss);
+    fl_record_book_import(&s->book, INSTANCE, fl_buf_str(&old));
+    rewrite(s);
+    s->file.len = (size_t)((uint8_t *)memchr(s->file.data, '\n', s->file.len) + 1 - s->file.data);
+    restart(s);
+    fl_record_book_import(&s->book, INSTANCE, fl_buf_str(&old));
+    fl_buf_deinit(&old);
+    assert_int_equal(rows_of(s, "job"), 1);
+}
+
 /* --- Nothing is missing while it is called complete --- */
 
 #define EVENTS 4000
