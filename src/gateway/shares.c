@@ -11,13 +11,15 @@
 #define RETRY_MS     1000
 
 /* Whether the request would keep a connection busy, or use more of this process's memory, for a
- * long time. A request that keeps or releases a lock never does. */
+ * long time. A request that keeps or releases a lock never does. Neither does the resume of a
+ * lease's wait, which may already be granted and never joins the queue. */
 static bool adds_to(unsigned shortages, const struct fl_request *request)
 {
     if (request->type != FL_REQ_ACQUIRE)
         return request->type == FL_REQ_OPEN_SESSION || request->type == FL_REQ_WATCH;
-    return request->acquire.wait_ms != 0 &&
-           (request->acquire.terms.lease_ms != 0 || (shortages & FL_SHORT_OF_MEMORY) != 0);
+    if (request->acquire.terms.lease_ms != 0)
+        return request->acquire.wait_ms != 0 && !request->acquire.terms.resume;
+    return request->acquire.wait_ms != 0 && (shortages & FL_SHORT_OF_MEMORY) != 0;
 }
 
 bool fl_gateway__is_over_share(const struct fl_gateway *gateway, const struct fl_request *request,

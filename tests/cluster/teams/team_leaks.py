@@ -42,6 +42,18 @@ class Descriptors(Leaking):
         self.assertTrue(any(event.token == token for event in watch), "the watch has kept its connection")
         self.assertTrue(idle.open_session(), "the other team has kept its connection")
 
+    def test_the_resume_of_a_waiting_lease_is_not_refused(self) -> None:
+        self.limit(resource.RLIMIT_NOFILE, DESCRIPTORS)
+        leaky = self.stub("leaky")
+        watch = leaky.watch(name="leaky/held")  # keeps the connection open
+        next(watch)
+        request = dict(name="leaky/held", lease_ms=HOUR_MS, wait_ms=1000)
+        grant = leaky.Acquire(**request)
+        while self.connect("leaky").open_session():
+            pass
+        self.assertEqual(error_of(lambda: leaky.Acquire(**request))[1], "BUSY")
+        self.assertEqual(leaky.Acquire(**request, lease_id=grant.lease_id, resume=True).token, grant.token)
+
     def metrics(self):
         return self.http(1, "/metrics").body
 
