@@ -230,7 +230,9 @@ void cli_print_record_gaps(const json_t *document)
              "leader.");
     else
         printf("Complete since %s, for requests that reached the log.\n", since);
-    puts("Not recorded: fast locks, and refusals for rights, rates, quotas or a missing leader.");
+    puts(
+        "Not recorded: fast locks, holds and waits that have not ended, and refusals for any "
+        "reason\nother than a held lock. A refused set appears only under the name that was held.");
     cli_print_missing_nodes(document);
     cli_note_other_homes(document);
 }
