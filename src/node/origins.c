@@ -76,10 +76,15 @@ FL_SERVE(report_origin)
 {
     struct origins *origins = &node->origins;
     struct origin *origin = find_origin(node, request->session);
+    struct fl_session_info info;
     char address[FL_CALLER_ADDRESS_MAX + 1];
     size_t size = strlen(fl_str_escape(request->origin.address, address, sizeof address)) + 1;
 
     (void)link;
+    /* A gateway reports a lease before the request is checked, and that request may be refused. */
+    if (origin != NULL && fl_machine_session(node->machine, request->session, &info) &&
+        info.is_lease)
+        return;
     if (origin != NULL)
         free_origin(node, origin);
     if (origins->n_young == YOUNG_MAX)

@@ -130,6 +130,14 @@ class Incidents(unittest.TestCase):
         self.assertEqual(len(pay.ListRecord(sources=True, since_unix_ms=since_ms).sources), 1)
         self.assertEqual(len(pay.ListRecord(sources=True, since_unix_ms=int(time.time() * 1000) + 1).sources), 0)
 
+    def test_a_refused_request_does_not_change_the_origin_of_a_lease(self) -> None:
+        lease_id = self.as_stranger("Acquire", name="pay/ledger", lease_ms=600000, client="worker")["lease_id"]
+        self.bed.converged()
+        shop = self.stub("shop")
+        self.assertIsNotNone(error_of(lambda: shop.Acquire(name="shop/x", lease_ms=1000, lease_id=lease_id))[1])
+        lease, = self.stub("ops").ListSessions().sessions
+        self.assertRegex(lease.address, rf"^{STRANGER}:\d+$")
+
     def test_a_team_reads_only_its_own_names_and_sources(self) -> None:
         stubs = {who: self.stub(who) for who in ("pay", "shop", "auditor")}
         for who in "pay", "shop":
