@@ -1,5 +1,6 @@
 /* A library for LD_PRELOAD. Opening a file whose path contains HUNG_FILE never returns.
- * Opening one whose path contains UNREADABLE_FILE for reading fails. */
+ * Opening one whose path contains UNREADABLE_FILE for reading fails, and with SLOW_FILE it takes
+ * half a second. */
 #undef _FORTIFY_SOURCE /* it would define open() */
 #include <errno.h>
 #include <fcntl.h>
@@ -11,6 +12,7 @@
 __attribute__((visibility("default"))) int open(const char *path, int flags, ...)
 {
     const char *hung = getenv("HUNG_FILE"), *unreadable = getenv("UNREADABLE_FILE");
+    const char *slow = getenv("SLOW_FILE");
     va_list arguments;
     mode_t mode;
 
@@ -19,6 +21,8 @@ __attribute__((visibility("default"))) int open(const char *path, int flags, ...
     va_end(arguments);
     while (hung != NULL && strstr(path, hung) != NULL)
         pause();
+    if (slow != NULL && strstr(path, slow) != NULL && (flags & O_ACCMODE) == O_RDONLY)
+        usleep(500000);
     if (unreadable != NULL && strstr(path, unreadable) != NULL && (flags & O_ACCMODE) == O_RDONLY) {
         errno = EIO;
         return -1;

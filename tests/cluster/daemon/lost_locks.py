@@ -222,6 +222,16 @@ class Damage(OneNode):
         self.assertEqual(self.names(), ["second", "first"])
         self.assertIn(f"cannot read {self.file}: ", self.bed.log(1))
 
+    def test_a_node_that_still_loads_its_file_is_not_called_unreachable(self) -> None:
+        self.stop()
+        with self.file.open("a") as file:
+            file.truncate(200 << 20)  # 200 reads
+        with mock.patch.dict(os.environ, LD_PRELOAD="libhung_file.so", LD_LIBRARY_PATH=f"{BUILD}/tests/cluster",
+                             SLOW_FILE="/record"):
+            self.start()
+        answer = ask_http(self.bed.http[1], "/v1/AdminService/ListLosses", {})
+        self.assertIn("must first load its record", str(answer.body))
+
     def test_a_file_that_has_grown_is_rewritten_without_losing_a_row(self):
         self.lose("first")
         self.await_saved("first")
