@@ -140,7 +140,7 @@ func TestAnOpenPromiseLeavesASilentGateway(t *testing.T) {
 	s.at(1100, nil, "Heartbeat keep")
 }
 
-func TestAPromiseEndsThePatienceOfEarlierFaults(t *testing.T) {
+func TestAnOpenPromiseSetsAsideThePatienceOfEarlierFaults(t *testing.T) {
 	s, r := newOfferedWaiter(t)
 	s.at(600, grant(r), "granted")
 	s.silence.setPatience(2 * time.Second)
@@ -148,6 +148,18 @@ func TestAPromiseEndsThePatienceOfEarlierFaults(t *testing.T) {
 	s.at(600, promise(r), "ended:")
 	s.hangs = true
 	s.at(850, nil, "probe")
+}
+
+func TestThePatienceOfEarlierFaultsReturnsWithTheCommit(t *testing.T) {
+	s, r := newOfferedWaiter(t)
+	s.at(600, grant(r), "granted")
+	s.silence.setPatience(2 * time.Second)
+	s.at(600, func() { s.Release(r) }, "Release")
+	s.at(600, promise(r), "ended:")
+	s.at(600, commit(r), "")
+	s.hangs = true
+	s.at(600, func() { s.Acquire(&Request{Owner: s}) }, "Acquire")
+	s.at(1500, nil, "")
 }
 
 func TestAnOpenPromiseLeavesAGatewayWithoutALeader(t *testing.T) {
