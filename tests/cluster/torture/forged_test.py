@@ -34,6 +34,7 @@ def listing(at, sessions=""):
     return [f"s {at + 1} {at} {sessions}"]
 
 
+PROMISED = [*acquire(10, "ok 1"), "i 20 op20 B release x op10", "r 21 op20 ok library"]
 KILLED_WAITER = lost(1)[:1] + listing(5, "A=first") + ["e 30 op1"] + listing(60)
 
 # What both histories have, what only the possible one has, and what only the forged one has.
@@ -46,6 +47,8 @@ CASES = {
     "a token given twice": (hold(10, 20, 5), hold(30, 40, 6), hold(30, 40, 5)),
     "a grant within a lease": (acquire(10, "ok 1") + hold(30, 40, 2) + ["l 50 op10 1"], ["v 20 op10"], ["v 35 op10"]),
     "a stale read": (lost(1) + hold(10, 20, 1), read(30), read(30, "1")),
+    "a read within the grace period": (PROMISED + read(3 * 10**9, "1"), read(10**9, "1"), read(30, "1")),
+    "a late read after a commit": (read(3 * 10**9, "1"), PROMISED, hold(10, 20, 1)),
     "a read that misses a holder": (lost(1) + hold(10, 30, 1), read(20, "1"), read(20)),
     "an unknown holder with a writer": (lost(1, SHARED) + read(20, "7,8"), hold(10, 30, 7, SHARED), hold(10, 30, 7)),
     "two unknown writers": (read(20, "7,8") + lost(1, SHARED), lost(5, SHARED), lost(5)),

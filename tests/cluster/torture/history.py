@@ -10,6 +10,7 @@ A history is text, a line for each event. Times are nanoseconds on CLOCK_MONOTON
     r TIME OP ok TOKEN [INDEX]                          heard: granted; the log's INDEX, where the client sees it. TIME is
                                                         when the client last read its clock before it relied on the grant
     r TIME OP ok [INDEX]                                released
+    r TIME OP ok library                                the same, but the answer may be only a promise
     r TIME OP ok INDEX holders[=T,..] waiters[=C,..]    described; clients in their order in the queue
     r TIME OP no TOKEN                                  not granted, and never will be; the holder's token, 0: untold
     r TIME OP fail REASON                               nothing was done
@@ -42,6 +43,8 @@ FOREVER = float("inf")
 SECOND = 1e9
 # In a history that lists no sessions, a session counts as ended this long after its client has lost track of it.
 LINGERS_NS = 60 * 10**9
+# A new leader waits a second for a promised release. Its predecessor may have promised in the first tenth of that second.
+GRACE_NS = 9 * 10**8
 
 
 class Op:
@@ -52,7 +55,7 @@ class Op:
         self.ret, self.result = FOREVER, None
         self.token = self.index = self.release = self.lost = self.session = None
         self.session_end = FOREVER
-        self.valid, self.is_left = 0, False
+        self.valid, self.is_left, self.may_be_promise = 0, False, False
         self.holders, self.waiters = [], []
         if self.kind == "acquire":
             self.mode, self.limit, self.wait_ms = words[6], int(words[7]), int(words[8])
@@ -70,7 +73,8 @@ class Op:
             self.token = int(more[0])
             self.index = int(more[1]) if len(more) > 1 else None
         elif self.kind == "release" and self.result == "ok":
-            self.index = int(more[0]) if more else None
+            self.may_be_promise = more == ["library"]
+            self.index = int(more[0]) if more and not self.may_be_promise else None
         elif self.result == "unknown" and len(more) > 1:
             self.session = more[1]
 
@@ -114,6 +118,7 @@ class Name:
         self.unknown = [a for a in self.acquires if a.is_unknown()]
         self.describes.sort(key=lambda d: d.inv)
         self.unheard, self.unseen = explain_tokens(self)
+        postpone_lapsed_releases(self)
 
     def all_grants(self):
         """In the order of their tokens, with those that their clients never heard of."""
@@ -270,6 +275,20 @@ def explain_tokens(name):
     unseen = [acquire for acquire in name.unknown
               if acquire not in token_of or assign(token_of[acquire], candidates, dict(token_of), {acquire})]
     return unheard, unseen
+
+
+def postpone_lapsed_releases(name):
+    """L21: a promise lapses if its release does not reach the next leader in time, and then takes effect later. That leader
+    says nothing about the hold in its grace period, so any earlier answer that shows the hold remains a fault."""
+    later = collections.defaultdict(list)
+    for op in name.describes + name.acquires:
+        for token in [op.token] if op.result == "no" else op.holders:
+            grant = name.by_token.get(token)
+            if grant is not None and grant.is_released() and grant.release.may_be_promise and grant.release.ret < op.inv:
+                later[grant.release].append(op)
+    for release, ops in later.items():
+        if min(op.ret for op in ops) >= release.ret + GRACE_NS:
+            release.ret = max(op.ret for op in ops)
 
 
 # --- The rules. Each takes a Name and yields sentences. ---

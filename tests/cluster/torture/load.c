@@ -304,7 +304,7 @@ static void heard_released(void *ctx, struct fl_lock *lock, int code,
 
     pthread_mutex_lock(&load->guard);
     if (code == 0)
-        printf("r %" PRIu64 " %s%" PRIu64 " ok\n", now, load->tag, worker->release_op);
+        printf("r %" PRIu64 " %s%" PRIu64 " ok library\n", now, load->tag, worker->release_op);
     else
         tell_answer(load, worker->client->sdk, worker->release_op, code, error);
     worker->lock = NULL;
