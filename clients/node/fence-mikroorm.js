@@ -39,22 +39,43 @@ const SUBSCRIBER = {
     refuseChanges(em, changesOf);
   },
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
+    const requests = new Set();
     for (const entity of detachedFrom.get(em)?.recent ?? []) {
       const copy = em.getUnitOfWork(false).getIdentityMap().getByEntity(entity), request = entity.__helper.__em;
       if (copy?.__helper.__em !== em || !request || request === em) continue;
       const { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } = entity.__helper;
       if (!isLoaded && snapshot) delete snapshot[meta.root.discriminatorColumn]; // With it, a reference always counts as changed.
       copyOf.set(entity, { copy, values: valuesOf(copy) });
-      copy.__helper.__em = request; // MikroORM does this for the entities that it keeps. Orphan removal depends on it.
       request.getEventManager().registerSubscriber(SUBSCRIBER);
+      requests.add(request);
     }
+    for (const request of requests) for (const entity of entitiesOf(em)) linkOneToOnes(request, entity);
   },
 };
 
-/** @param {any} entity @returns {Map<string, unknown>} */
+/**
+ * The commit leaves the request's entities linked to copies. If a query then replaces a copy in a two-way one-to-one relation,
+ * MikroORM regards that as a change, and clears the foreign key. So link the request's own objects.
+ * @param {any} request @param {any} loaded An entity that the transaction has loaded.
+ */
+function linkOneToOnes(request, loaded) {
+  const map = request.getUnitOfWork(false).getIdentityMap(), helper = map.getByEntity(loaded)?.__helper;
+  for (const { name, kind, ref } of helper?.__meta.bidirectionalRelations ?? []) {
+    const related = helper.__data[name]?.unwrap?.() ?? helper.__data[name];
+    const own = kind === "1:1" && related?.__helper && map.getByEntity(related);
+    if (own && own !== related) helper.__data[name] = ref ? own.__helper.toReference() : own;
+  }
+}
+
+/**
+ * Leaves out collections, and two-way one-to-one relations, which MikroORM itself changes when it loads their other side.
+ * @param {any} entity @returns {Map<string, unknown>}
+ */
 function valuesOf(entity) {
-  const /** @type {{ name: string }[]} */ properties = entity.__helper.__meta.hydrateProps;
-  return new Map(properties.filter(({ name }) => !entity[name]?.getItems).map(({ name }) => [name, entity[name]]));
+  const /** @type {{ name: string, kind: string }[]} */ properties = entity.__helper.__meta.hydrateProps;
+  const twoWay = new Set(entity.__helper.__meta.bidirectionalRelations);
+  const kept = properties.filter((property) => !entity[property.name]?.getItems && !(property.kind === "1:1" && twoWay.has(property)));
+  return new Map(kept.map(({ name }) => [name, entity[name]]));
 }
 
 /**
@@ -64,22 +85,23 @@ function valuesOf(entity) {
  */
 function refuseChangedCopy(manager, entity, changeSets) {
   const { copy, values } = /** @type {{ copy: any, values: Map<string, unknown> }} */ (copyOf.get(entity));
-  if (manager.getUnitOfWork(false).getPersistStack().has(copy) || changeSets.has(copy)) return;
+  const isReached = manager.getUnitOfWork(false).getPersistStack().has(copy) || changeSets.has(copy);
   const isAssigned = (/** @type {string} */ name) => !Object.is(copy[name], values.get(name)) && copy[name] !== entity[name];
-  const unsaved = changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
-  const property = unsaved.find(isAssigned) ?? changedCollections(copy).find((name) => isIgnored(copy[name], changeSets));
+  const unsaved = !isReached && changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
+  const property = unsaved.find(isAssigned) ??
+    changedCollections(copy).find((name) => (copy[name].property.owner ? !isReached : isIgnored(copy[name], changeSets)));
   if (!property) return;
   throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' would not ` +
     "be saved: query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
 }
 
 /**
- * Whether the flush ignores a change of the collection. A change of an inverse side is saved through its items.
+ * Whether the flush ignores a change of an inverse collection, which is saved through its items.
  * @param {any} collection @param {Map<any, any>} changeSets
  */
 function isIgnored(collection, changeSets) {
   const changed = new Set(collection.getItems(false)).symmetricDifference(new Set(collection.getSnapshot()));
-  return collection.property.owner || (collection.property.kind === "1:m" && [...changed].some((item) => !changeSets.has(item)));
+  return collection.property.kind === "1:m" && [...changed].some((item) => !changeSets.has(item));
 }
 
 /**

@@ -15,6 +15,11 @@ const Card = new EntitySchema({
   name: "Card", discriminatorColumn: "kind", discriminatorValue: "plain", properties: { id, kind: text, cents: number },
 });
 const GiftCard = new EntitySchema({ name: "GiftCard", extends: Card, discriminatorValue: "gift", properties: {} });
+const Order = new EntitySchema({
+  name: "Order", tableName: "orders",
+  properties: { id, parcel: { kind: "1:1", entity: () => Parcel, owner: true, inversedBy: "order", nullable: true, orphanRemoval: true } },
+});
+const Parcel = new EntitySchema({ name: "Parcel", properties: { id, order: { kind: "1:1", entity: () => Order, mappedBy: "parcel" } } });
 const Line = new EntitySchema({
   name: "Line", properties: { id, cents: number, purchase: { kind: "m:1", entity: () => Purchase } },
 });
@@ -46,7 +51,7 @@ const claimed = (request, work) => request.transactional(async (em) => {
 
 before(async () => {
   orm = await MikroORM.init({
-    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Line, Purchase],
+    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase],
     debug: ["query"], logger: (line) => queries.push(line),
   });
   await rival(await orm.schema.getCreateSchemaSQL());
@@ -129,12 +134,13 @@ for (const [name, change, lines] of [
   });
 
   for (const changed of ["earlier entity", "returned copy"]) {
-    program(`the ${name} the ${changed}'s collection after the transaction is saved by the request`, async (request) => {
+    program(`the ${name} the ${changed}'s collection after the transaction is saved or refused`, async (request) => {
       const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
       const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
+      const isRefused = changed === "returned copy" && name === "removal from"; // MikroORM tells the copy's ended manager.
       change(changed === "returned copy" ? copy : purchase, request);
-      await request.flush();
-      assert.deepEqual(await storedLines(), lines);
+      await (isRefused ? assert.rejects(request.flush(), refusalOfCopy("lines")) : request.flush());
+      assert.deepEqual(await storedLines(), isRefused ? ["1", "2"] : lines);
     });
   }
 }
@@ -243,6 +249,16 @@ program("an edit of a JSON value after the commit is saved once, and the copy do
   purchase.details = { ...purchase.details, c: 3 };
   await request.flush();
   assert.deepEqual(await stored("SELECT details::text FROM purchase"), ['{"a": 1, "b": 2, "c": 3}']);
+});
+
+program("reading a row again after the commit keeps its one-to-one relation", async (request) => {
+  await rival("TRUNCATE orders, parcel; INSERT INTO parcel VALUES (1); INSERT INTO orders VALUES (1, 1)");
+  const order = await request.findOneOrFail(Order, 1, { populate: ["parcel"] });
+  await claimed(request, (em) => em.findOneOrFail(Order, 1, { populate: ["parcel"] }));
+  await request.refresh(order);
+  request.create(Tag, { id: 3 });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT parcel_id, (SELECT count(*) FROM parcel) FROM orders"), ["1 1"]);
 });
 
 program("a reference that a commit has filled writes back no outdated value", async (request) => {
