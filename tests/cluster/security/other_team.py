@@ -156,7 +156,8 @@ class OtherTeam(unittest.TestCase):
         lost = self.billing.Acquire(session_id=self.billing.create_session(ttl_ms=600000), name="bill/lost").token
         self.billing.ForceRelease(name="bill/lost", token=lost, reason="stuck")
         only_for_admins = "ListPlacedNames", "ListBusyClients", "ListTeams"  # the last has no locks
-        shown = {method.name: answer_of(self.billing, method, {"is_prefix": True} if method.name == "ListRecord" else {})[1]
+        shown = {method.name: answer_of(self.billing, method,
+                                        {"is_prefix": True} if method.name == "ListRecord" else {})[1]
                  for method in METHODS
                  if method.name.startswith("List") and method.name not in only_for_admins}
         for path in "/metrics", "/v1/Monitor":

@@ -150,7 +150,8 @@ class Teams(Secured):
         (holder,) = self.json("describe", "payments/1")["holders"]
         self.assertEqual(holder["identity"], "payments")
         self.assertRegex(holder["address"], "^127.0.0.1")
-        self.assertEqual(self.json("describe", "payments/1", who="payments")["holders"][0]["address"], holder["address"])
+        self.assertEqual(self.json("describe", "payments/1", who="payments")["holders"][0]["address"],
+                         holder["address"])
         self.assertEqual([row["address"] for row in self.json("sessions")["sessions"]], [holder["address"]])
         new = self.json("team", "rotate", "payments")
 
