@@ -75,10 +75,11 @@ static void end_answered(struct fl_client_call *call)
 /* Another call, or a trial, may have replaced the refused secret first. */
 static bool has_new_credential(const struct fl_client_call *call)
 {
-    struct fl_used_secret *secret = &call->cluster->rotation.calls;
+    struct fl_used_secret *secret = &call->cluster->secrets.calls;
 
     if (secret->changes == call->credential_changes)
-        fl_rotation__replace_refused(call->cluster, secret);
+        fl_secrets__replace_refused(&call->cluster->secrets, secret,
+                                    &call->cluster->service->credential);
     return secret->changes != call->credential_changes;
 }
 
@@ -157,7 +158,7 @@ static int attempt(struct fl_client_call *call)
         call->prepare(call);
     fl_unpacked_free(call->response);
     call->response = NULL;
-    call->credential_changes = call->cluster->rotation.calls.changes;
+    call->credential_changes = call->cluster->secrets.calls.changes;
     message = fl_pack(call->request, &len);
     if (message != NULL)
         call->rpc = fl_rpc_channel_call(call->cluster->calls, call->path,
@@ -290,7 +291,7 @@ static struct fl_client_call *find_outdated_watch(const struct fl_cluster *clust
         struct fl_client_call *call = FL_CONTAINER_OF(link, struct fl_client_call, link);
 
         if (call->cluster == cluster && call->on_break != NULL && call->rpc != NULL &&
-            call->credential_changes != cluster->rotation.calls.changes)
+            call->credential_changes != cluster->secrets.calls.changes)
             return call;
     }
     return NULL;
@@ -301,7 +302,7 @@ void fl_call__update_watches(struct fl_cluster *cluster)
 {
     for (struct fl_client_call *call; (call = find_outdated_watch(cluster)) != NULL;) {
         call->on_break(call, &fl_error_none);
-        if (call->credential_changes != cluster->rotation.calls.changes)
+        if (call->credential_changes != cluster->secrets.calls.changes)
             fl_call__repeat(call);
     }
 }

@@ -9,11 +9,13 @@
 
 #include "client/link/credential.h"
 #include "client/link/direct_options.h"
-#include "client/link/rotation.h"
+#include "client/link/secrets.h"
 #include "client/link/wire.h"
 #include "client/rules/hold.h"
 #include "net/loop.h"
 #include "rpc/channel.h"
+
+struct fl_cluster;
 
 struct fl_service {
     /* The owner sets and frees these (home.h). Any thread may read them. */
@@ -26,6 +28,7 @@ struct fl_service {
     struct fl_direct_options redis;
     /* A session, its connection or `latest` may have changed, or a cluster has closed. */
     void (*on_change)(struct fl_service *service);
+    bool (*try_new_secret)(struct fl_cluster *cluster); /* see fl_rotation__try_now() */
 
     struct fl_list clusters;       /* of fl_cluster.link */
     struct fl_cluster *configured; /* at the application's endpoints */
@@ -52,8 +55,8 @@ struct fl_cluster {
     struct fl_rpc_client_call *stream; /* of the session; NULL: none */
     struct fl_rpc_client_call *kept;   /* a silent one, until another answers; NULL: none */
     struct fl_list refusals;           /* delayed while a new credential is read or tried */
-    struct fl_rotation rotation;
-    /* The values of `rotation.session.changes` when `stream` and `kept` began. */
+    struct fl_secrets secrets;
+    /* The values of `secrets.session.changes` when `stream` and `kept` began. */
     unsigned stream_changes, kept_changes;
     unsigned closing;          /* connections that `deferred_timer` closes: CLOSE_* */
     int broken_code;           /* why the stream cannot be used; 0: it can */

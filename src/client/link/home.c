@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "client/link/clock.h"
+#include "client/link/rotation.h"
 
 /* ---- Effects of the routing ---- */
 
@@ -129,6 +130,7 @@ int fl_home__start(struct fl_service *service, const char *endpoints, uint64_t s
     fl_list_init(&service->calls);
     service->routing_timer = FL_TIMER_INIT(on_timer);
     service->credential_timer = FL_TIMER_INIT(on_credential_timer);
+    service->try_new_secret = fl_rotation__try_now;
     fl_random_init(&service->random, seed);
     r = fl_cluster__new(service, endpoints, &service->configured, error);
     if (r < 0)
@@ -157,7 +159,7 @@ void fl_home__deinit(struct fl_service *service)
         return;
     FL_LIST_EACH(link, &service->clusters)
     {
-        fl_rotation__deinit(&FL_CONTAINER_OF(link, struct fl_cluster, link)->rotation);
+        fl_secrets__deinit(&FL_CONTAINER_OF(link, struct fl_cluster, link)->secrets);
         free(FL_CONTAINER_OF(link, struct fl_cluster, link)->direct);
         free(FL_CONTAINER_OF(link, struct fl_cluster, link));
     }

@@ -17,86 +17,38 @@
 static const Fencelock__V1__GetFeaturesRequest get_features =
     FENCELOCK__V1__GET_FEATURES_REQUEST__INIT;
 
-/* ---- The secrets in use ---- */
-
-static bool has_header(const struct fl_used_secret *secret, const char *header)
-{
-    return header == NULL || (secret->header != NULL && strcmp(secret->header, header) == 0);
-}
-
-/* False: out of memory, and the secret is unchanged. */
-static bool set_header(struct fl_used_secret *secret, const char *header)
-{
-    char *copy;
-
-    if (has_header(secret, header))
-        return true;
-    copy = strdup(header);
-    if (copy == NULL)
-        return false;
-    free(secret->header);
-    secret->header = copy;
-    secret->changes++;
-    return true;
-}
-
-static bool set_both_headers(struct fl_rotation *rotation, const char *header)
-{
-    return set_header(&rotation->session, header) && set_header(&rotation->calls, header);
-}
-
 static void adopt_header(struct fl_cluster *cluster, const char *header)
 {
-    (void)set_both_headers(&cluster->rotation, header); /* or a later tick does it */
+    (void)fl_secrets__set_both(&cluster->secrets, header); /* or a later tick does it */
     fl_cluster__update_stream(cluster);
     fl_call__update_watches(cluster);
 }
 
-void fl_rotation__replace_refused(struct fl_cluster *cluster, struct fl_used_secret *secret)
-{
-    struct fl_credential_source *file = &cluster->service->credential;
-
-    (void)fl_credential_renew(file);
-    if (set_header(secret, file->header))
-        (void)set_header(&cluster->rotation.calls, file->header);
-}
-
-/* ---- A trial ---- */
-
-static void clear_trial(struct fl_rotation *rotation)
-{
-    free(rotation->on_trial);
-    free(rotation->identities[0]);
-    free(rotation->identities[1]);
-    rotation->on_trial = rotation->identities[0] = rotation->identities[1] = NULL;
-    rotation->step = 0;
-}
-
 static void end_trial(struct fl_cluster *cluster, bool is_accepted)
 {
-    struct fl_rotation *rotation = &cluster->rotation;
-    bool is_in_file = rotation->tried_changes == cluster->service->credential.changes;
+    struct fl_secrets *secrets = &cluster->secrets;
+    bool is_in_file = secrets->tried_changes == cluster->service->credential.changes;
 
-    rotation->pause_ms = rotation->pause_ms == 0 ? PAUSE_MS_MIN : 2 * rotation->pause_ms;
-    if (rotation->pause_ms > PAUSE_MS_MAX)
-        rotation->pause_ms = PAUSE_MS_MAX;
-    rotation->retry_at_ms = fl_client_now_ms() + rotation->pause_ms;
+    secrets->pause_ms = secrets->pause_ms == 0 ? PAUSE_MS_MIN : 2 * secrets->pause_ms;
+    if (secrets->pause_ms > PAUSE_MS_MAX)
+        secrets->pause_ms = PAUSE_MS_MAX;
+    secrets->retry_at_ms = fl_client_now_ms() + secrets->pause_ms;
     /* If the file has changed again, a refusal may have given the client a newer secret. */
     if (is_accepted && is_in_file && !cluster->service->is_stopping)
-        adopt_header(cluster, rotation->on_trial);
+        adopt_header(cluster, secrets->on_trial);
     fl_cluster__trial_ended(cluster,
-                            is_in_file && !has_header(&rotation->session, rotation->on_trial));
-    clear_trial(rotation);
+                            is_in_file && !fl_secrets__has(&secrets->session, secrets->on_trial));
+    fl_secrets__clear_trial(secrets);
 }
 
 static const char *new_authorization(void *ctx)
 {
-    return ((const struct fl_cluster *)ctx)->rotation.on_trial;
+    return ((const struct fl_cluster *)ctx)->secrets.on_trial;
 }
 
 static const char *old_authorization(void *ctx)
 {
-    return ((const struct fl_cluster *)ctx)->rotation.session.header;
+    return ((const struct fl_cluster *)ctx)->secrets.session.header;
 }
 
 /* A session's trial goes to the gateway of its stream, where the next stream will begin. False: the
@@ -129,14 +81,14 @@ static void ignore_response(struct fl_rpc_client_call *, void *, const uint8_t *
 
 static void note_identity(struct fl_rpc_client_call *, void *ctx, const uint8_t *data, size_t len)
 {
-    struct fl_rotation *rotation = &((struct fl_cluster *)ctx)->rotation;
+    struct fl_secrets *secrets = &((struct fl_cluster *)ctx)->secrets;
     const struct fl_error_info *error;
     Fencelock__V1__GetFeaturesResponse *response =
         fl_unpack(&fencelock__v1__get_features_response__descriptor, data, len, &error);
 
     if (response != NULL && response->identity[0] != '\0' &&
-        rotation->identities[rotation->step] == NULL)
-        rotation->identities[rotation->step] = strdup(response->identity);
+        secrets->identities[secrets->step] == NULL)
+        secrets->identities[secrets->step] = strdup(response->identity);
     fl_unpacked_free(response);
 }
 
@@ -150,7 +102,7 @@ static void on_old_secret_checked(struct fl_rpc_client_call *, void *ctx,
                                   const struct fl_rpc_status *status, bool)
 {
     struct fl_cluster *cluster = ctx;
-    char *const *identities = cluster->rotation.identities;
+    char *const *identities = cluster->secrets.identities;
     bool is_useless =
         status->code == FL_RPC_UNAUTHENTICATED && cluster->session.state != FL_SESSION_LIVE;
 
@@ -168,12 +120,12 @@ static bool start_identity_check(struct fl_cluster *cluster)
                                                              .authorization = old_authorization};
     Fencelock__V1__KeepAliveRequest request = FENCELOCK__V1__KEEP_ALIVE_REQUEST__INIT;
 
-    cluster->rotation.step = 1;
+    cluster->secrets.step = 1;
     request.session_id = cluster->session.id;
     if (cluster->session.state == FL_SESSION_LIVE)
         return start_trial_call(cluster, KEEP_ALIVE_PATH, &request.base, &of_session);
     /* A gateway of 0.13.0 names no identity, so the old secret stays until it is refused. */
-    return cluster->rotation.identities[0] != NULL &&
+    return cluster->secrets.identities[0] != NULL &&
            start_trial_call(cluster, FEATURES_PATH, &get_features.base, &of_old_secret);
 }
 
@@ -193,15 +145,15 @@ static void start_trial(struct fl_cluster *cluster)
                                                        .on_done = on_new_secret_checked,
                                                        .authorization = new_authorization};
     const struct fl_credential_source *file = &cluster->service->credential;
-    struct fl_rotation *rotation = &cluster->rotation;
+    struct fl_secrets *secrets = &cluster->secrets;
 
-    if (rotation->tried_changes != file->changes)
-        rotation->pause_ms = 0;
-    rotation->tried_changes = file->changes;
-    rotation->on_trial = strdup(file->header);
-    if (rotation->on_trial != NULL &&
+    if (secrets->tried_changes != file->changes)
+        secrets->pause_ms = 0;
+    secrets->tried_changes = file->changes;
+    secrets->on_trial = strdup(file->header);
+    if (secrets->on_trial != NULL &&
         !start_trial_call(cluster, FEATURES_PATH, &get_features.base, &handler))
-        clear_trial(rotation);
+        fl_secrets__clear_trial(secrets);
 }
 
 /* A client that is not connected does not use its old secret, so it does not connect for a trial.
@@ -216,12 +168,12 @@ static bool is_ready_for_trial(const struct fl_cluster *cluster)
 void fl_rotation__tick(struct fl_cluster *cluster, uint64_t now_ms)
 {
     const struct fl_credential_source *file = &cluster->service->credential;
-    const struct fl_rotation *rotation = &cluster->rotation;
+    const struct fl_secrets *secrets = &cluster->secrets;
 
-    if (has_header(&rotation->session, file->header))
+    if (fl_secrets__has(&secrets->session, file->header))
         adopt_header(cluster, file->header); /* a stream or a watch may still have an earlier one */
-    else if (rotation->on_trial == NULL && is_ready_for_trial(cluster) &&
-             (rotation->tried_changes != file->changes || now_ms >= rotation->retry_at_ms))
+    else if (secrets->on_trial == NULL && is_ready_for_trial(cluster) &&
+             (secrets->tried_changes != file->changes || now_ms >= secrets->retry_at_ms))
         start_trial(cluster);
 }
 
@@ -229,29 +181,10 @@ bool fl_rotation__try_now(struct fl_cluster *cluster)
 {
     struct fl_credential_source *file = &cluster->service->credential;
 
-    if (cluster->rotation.on_trial != NULL)
+    if (cluster->secrets.on_trial != NULL)
         return true;
     (void)fl_credential_renew(file);
-    if (!has_header(&cluster->rotation.session, file->header))
+    if (!fl_secrets__has(&cluster->secrets.session, file->header))
         start_trial(cluster);
-    return cluster->rotation.on_trial != NULL;
-}
-
-/* ---- Life cycle ---- */
-
-/* A further cluster begins with the secret that works at the configured one. */
-int fl_rotation__init(struct fl_cluster *cluster)
-{
-    const struct fl_service *service = cluster->service;
-    const char *header = service->configured != NULL ? service->configured->rotation.session.header
-                                                     : service->credential.header;
-
-    return set_both_headers(&cluster->rotation, header) ? FL_OK : FL_E_NOMEM;
-}
-
-void fl_rotation__deinit(struct fl_rotation *rotation)
-{
-    clear_trial(rotation);
-    free(rotation->session.header);
-    free(rotation->calls.header);
+    return cluster->secrets.on_trial != NULL;
 }

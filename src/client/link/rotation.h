@@ -24,34 +24,10 @@
 
 struct fl_cluster;
 
-struct fl_used_secret {
-    char *header;     /* owned: "Bearer ..."; NULL: the client has no credential */
-    unsigned changes; /* of `header`, so far */
-};
-
-struct fl_rotation {
-    /* They differ only after a refusal: an expired secret can keep a session, but make no calls. */
-    struct fl_used_secret session, calls;
-
-    char *on_trial;         /* owned: the header that is being tried; NULL: none */
-    char *identities[2];    /* owned: what the trial's two calls have answered, or NULL */
-    unsigned step;          /* the index of the trial's running call */
-    unsigned tried_changes; /* the file's `changes` when the last trial began */
-    uint32_t pause_ms;      /* after the last trial of that secret */
-    uint64_t retry_at_ms;
-};
-
-/* Prepares the cluster's `rotation`, which has all zeros. FL_E_NOMEM. */
-int fl_rotation__init(struct fl_cluster *cluster);
-void fl_rotation__deinit(struct fl_rotation *rotation); /* also after an error */
-
 /* Call after each fl_credential_poll(). */
 void fl_rotation__tick(struct fl_cluster *cluster, uint64_t now_ms);
 /* Reads the file, and tries its secret at once if the session has another one. True: a trial is
  * running, and fl_cluster__trial_ended() follows. */
 bool fl_rotation__try_now(struct fl_cluster *cluster);
-/* The cluster has refused `secret`, so there is nothing to lose: reads the file, and takes its
- * secret. */
-void fl_rotation__replace_refused(struct fl_cluster *cluster, struct fl_used_secret *secret);
 
 #endif
