@@ -141,6 +141,8 @@ class Live(unittest.TestCase):
             wait_for(lambda: self.prometheus.ask(f"count({selector})"), f"{selector}, for {expression}")
 
     def test_every_panel_has_data(self):
+        self.cluster.tool("access", "import", check=True)
+        self.cluster.tool("team", "add", "payments", check=True)  # for the series of teams
         self.start("bench", "--clients", "16", "--names", "2", "--seconds", "600")
         self.cluster.tool("transfer-leader", "--to", "9")  # an error, for its panel
         for panel in json.loads(read(FILES, "dashboard.json"))["panels"]:
