@@ -26,6 +26,7 @@ static void on_message(struct fl_rpc_client_call *rpc, void *ctx, const uint8_t 
         fl_call__cancel(call, error);
     } else if (call->on_response != NULL) {
         call->route.give_up_ms = 0;
+        call->has_streamed = true;
         call->on_response(call, response);
     } else {
         fl_unpacked_free(call->response);
@@ -99,6 +100,9 @@ static bool retry(struct fl_client_call *call, bool was_sent)
         failure.error = &temporary;
         failure.was_sent = false; /* a refused call has had no effect */
     }
+    /* A reconnect or a new secret repeats all watches at once, which may exceed the team's rate. */
+    if (call->has_streamed && strcmp(call->last_error.reason, "RATE_LIMITED") == 0)
+        failure.error = &temporary;
     return fl_routing_retry(&call->service->routing, &call->route, &failure);
 }
 

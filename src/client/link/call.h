@@ -50,6 +50,7 @@ struct fl_client_call {
     unsigned credential_changes;
     /* An earlier attempt broke or was cancelled, and may have reached a server. */
     bool may_have_arrived;
+    bool has_streamed; /* `on_response` has run */
 };
 
 /* Starts the call. While no server can answer, the call is retried for at most `timeout_ms`. */

@@ -105,6 +105,21 @@ def a_client_without_a_session_takes_only_its_own_teams_secret(s):
 
 
 @scenario
+def watches_that_exceed_the_rate_of_queries_together_survive_a_new_secret(s):
+    client, _, file, old = client_with_file(s)
+    watches = [caught_up_watch(s, client) for _ in range(30)]
+    new = s.service.add_secret("by-file")
+    s.service.operator("team", "limit", "by-file", "queries=10")  # a burst of 20
+    replace_file(file, new)
+    await_takeover(s, old, new)
+    s.acquire(s.client()).ok()
+    for watch in watches:
+        while (event := watch.next("event"))["kind"] == "caught_up":
+            pass
+        assert event["kind"] == "granted", event
+
+
+@scenario
 def a_useless_file_costs_no_lock_even_at_a_reconnect(s):
     client, proxy, file, old = client_with_file(s)
     lock, expired = s.acquire(client).ok(), s.service.add_secret("by-file")

@@ -36,6 +36,7 @@ const (
 
 // These are the error reasons that make the client send a request to another endpoint or cluster.
 const (
+	RateLimited      = "RATE_LIMITED"
 	WrongCluster     = "WRONG_CLUSTER"
 	WrongHome        = "WRONG_HOME"
 	WatchInterrupted = "WATCH_INTERRUPTED"

@@ -115,7 +115,7 @@ func (f *feed) follow(ctx context.Context) error {
 			f.giveUp = clock.Now() + f.Timeout
 		}
 		last = f.cluster.queries.Explain(err)
-		if retries := f.awaitRetry(ctx, f.cluster, err); ctx.Err() != nil {
+		if retries := f.awaitResume(ctx, err); ctx.Err() != nil {
 			return f.cluster.interrupted(ctx, last)
 		} else if !retries {
 			return last
@@ -125,6 +125,15 @@ func (f *feed) follow(ctx context.Context) error {
 			return errRestart
 		}
 	}
+}
+
+// awaitResume is awaitRetry for a watch. A reconnect or a new secret repeats all watches at once, which may exceed the
+// team's rate.
+func (f *feed) awaitResume(ctx context.Context, err error) bool {
+	if f.hasEvents && fault.Of(err).Reason == fault.RateLimited {
+		return f.timeLeft() > 0 && clock.Sleep(ctx, min(retryBackoff.Pause(0), f.timeLeft()), nil)
+	}
+	return f.awaitRetry(ctx, f.cluster, err)
 }
 
 func (f *feed) hasNewSender() bool { return f.sender != "" && f.sender != f.cluster.ID() }
