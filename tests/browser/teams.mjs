@@ -79,6 +79,8 @@ async function theOverviewSaysWhenATeamIsRefused(page, stage) {
   await shows(page, { overview: "A team is being refused" });
   await payer.release();
   await page.locator("#refused").waitFor({ state: "detached" });
+  await page.route("**/v1/AdminService/ListTeams*", (route) => route.fulfill({ status: 429, json: { error: { reason: "RATE_LIMITED", message: "too many queries" } } }));
+  await matches(page, "#refused", /^Your team is being refused.*queries per second/s);
 }
 
 // --- A team's own locks ---

@@ -22,7 +22,7 @@ const SOURCES_MAX = 5000;
 // `mustSignIn`: nothing is shown without a credential. The page then does not poll: each refused request is a line in the audit log.
 // `signedOut`: why the page has dropped the user's credential.
 // `sending`: the form of an action whose answer has not arrived.
-const state = { history: [], mustSignIn: false, signedOut: null, sending: null };
+const state = { history: [], mustSignIn: false, signedOut: null, sending: null, by: "" };
 const main = document.getElementById("main");
 const dialog = document.getElementById("dialog");
 
@@ -86,7 +86,7 @@ function setSending(form, isSending) {
 }
 
 function confirm(title, explanation, verb, run) {
-  const by = h("input", { id: "by", maxlength: 128, value: sessionStorage.getItem("by") || "", autocomplete: "off" });
+  const by = h("input", { id: "by", maxlength: 128, value: state.by, autocomplete: "off" });
   const reason = h("input", { id: "reason", maxlength: 256, autocomplete: "off" });
   const result = h("p", { class: "soft", role: "alert" });
   const cancel = h("button", { type: "button", click: () => dialog.close() }, "Cancel");
@@ -106,7 +106,7 @@ function confirm(title, explanation, verb, run) {
       result.textContent = whyNotDone(error, [by, reason]);
       if (isPassing(error)) cancel.textContent = "Close";
     } else {
-      sessionStorage.setItem("by", by.value.trim());
+      state.by = by.value.trim();
       dialog.close();
     }
     refresh();
@@ -129,7 +129,7 @@ function closeDialog() {
 
 function signIn() {
   const secret = h("input", { id: "credential", type: "password", autocomplete: "off" });
-  const answer = h("p", { class: "soft", role: "alert" }, "Your team's secret. It is kept until you close this tab.");
+  const answer = h("p", { class: "soft", role: "alert" }, "Your team's secret. This tab keeps it until you sign out.");
   const submit = async (event) => {
     event.preventDefault();
     const word = secret.value.trim();
@@ -158,7 +158,7 @@ function signIn() {
 // Also forgets the names that the user has typed or opened.
 function signOut(why = null) {
   credential.forget();
-  sessionStorage.removeItem("by");
+  state.by = "";
   sessionStorage.setItem("signOuts", signOuts() + 1);
   closeDialog();
   startAfresh(why);
@@ -243,7 +243,7 @@ const pages = {
       const { health, deadlocks, busyClients, recentLosses } = feeds;
       const width = Math.max(280, Math.min(main.clientWidth - 40, main.clientWidth >= 900 ? main.clientWidth / 2 - 60 : Infinity));
       if (health.value) show(main, ...views.overview({ ...health.value, history: state.history, placement, waits: deadlocks, clients: busyClients, losses: recentLosses,
-        refusals: teams.refusals(feeds.teams.current) }, act, Math.round(width)));
+        refusals: teams.refusals(feeds.teams.current, feeds.teams.error) }, act, Math.round(width)));
     };
   },
   async names(query, record) {

@@ -1,4 +1,5 @@
 // The page Teams, and the overview's list of the teams that are being refused.
+import { CallError } from "./failures.js";
 import { count, duration, h, table } from "./page.js";
 import { id, missingNodes, name, note, otherHomes, time, unavailableRecord } from "./views.js";
 
@@ -75,9 +76,14 @@ function whyRefused(team) {
 
 /**
  * @param {Teams | null} list
+ * @param {unknown} error why the list is missing, or null
  * @returns {Element | null} null if no team is known to be refused
  */
-export function refusals(list) {
+export function refusals(list, error) {
+  if (error instanceof CallError && error.reason === "RATE_LIMITED") {
+    return h("section", { id: "refused" }, h("h2", {}, "Your team is being refused"),
+      h("p", {}, "It has reached its limit of queries per second, which also applies to this page."));
+  }
   const refused = list ? mostUrgentFirst(list).filter((one) => whyRefused(one).length > 0) : [];
   /** @type {Columns<Team>} */
   const columns = [["Team", link], ["Why", (one) => whyRefused(one).join(" ")]];
