@@ -24,6 +24,7 @@ const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any }} */ { em }) {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
+    for (const entity of entitiesOf(em)) if (copyOf.has(entity)) restoreDiscriminator(entity);
   },
   // Only now does the unit of work know which entities it saves.
   onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
@@ -89,7 +90,7 @@ function refuseChangedCopy(manager, entity, changeSets) {
   const isAssigned = (/** @type {string} */ name) => !Object.is(copy[name], values.get(name)) && copy[name] !== entity[name];
   const unsaved = !isReached && changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
   const property = unsaved.find(isAssigned) ??
-    changedCollections(copy).find((name) => (copy[name].property.owner ? !isReached : isIgnored(copy[name], changeSets)));
+    changedCollections(copy).find((name) => (copy[name].property.owner ? !isReached : isIgnored(copy[name], entity, changeSets)));
   if (!property) return;
   throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' would not ` +
     "be saved: query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
@@ -97,11 +98,19 @@ function refuseChangedCopy(manager, entity, changeSets) {
 
 /**
  * Whether the flush ignores a change of an inverse collection, which is saved through its items.
- * @param {any} collection @param {Map<any, any>} changeSets
+ * @param {any} collection @param {any} entity The request's entity, whose copy has the collection. @param {Map<any, any>} changeSets
  */
-function isIgnored(collection, changeSets) {
-  const changed = new Set(collection.getItems(false)).symmetricDifference(new Set(collection.getSnapshot()));
-  return collection.property.kind === "1:m" && [...changed].some((item) => !changeSets.has(item));
+function isIgnored(collection, entity, changeSets) {
+  const { kind, mappedBy } = collection.property;
+  const items = new Set(collection.getItems(false)), before = new Set(collection.getSnapshot());
+  // MikroORM itself removes an item that a query links to the request's entity. A deleted item has no snapshot.
+  const isLeft = (/** @type {any} */ item) => item.__helper.__originalEntityData && (item[mappedBy]?.unwrap?.() ?? item[mappedBy]) !== entity;
+  return kind === "1:m" && [...items.difference(before), ...[...before.difference(items)].filter(isLeft)].some((item) => !changeSets.has(item));
+}
+
+/** Undoes what afterTransactionCommit() does to a reference, once that is loaded. @param {any} entity */
+function restoreDiscriminator({ __helper: { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } }) {
+  if (isLoaded && snapshot && meta.root.discriminatorColumn) snapshot[meta.root.discriminatorColumn] ??= meta.discriminatorValue;
 }
 
 /**

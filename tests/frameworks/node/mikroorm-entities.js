@@ -261,6 +261,14 @@ program("reading a row again after the commit keeps its one-to-one relation", as
   assert.deepEqual(await stored("SELECT parcel_id, (SELECT count(*) FROM parcel) FROM orders"), ["1 1"]);
 });
 
+program("reading a collection again after the commit is no change of the copy", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  await claimed(request, async (em) => { (await em.findOneOrFail(Purchase, 1, { populate: ["lines"] })).state = "paid"; });
+  (await request.findOneOrFail(Purchase, 1, { populate: ["lines"] })).note = "sent";
+  await request.flush();
+  assert.deepEqual(await stored("SELECT state, note, (SELECT count(*) FROM line) FROM purchase"), ["paid sent 2"]);
+});
+
 program("a reference that a commit has filled writes back no outdated value", async (request) => {
   const purchase = request.getReference(Purchase, 1), card = request.getReference(Card, 1);
   await claimed(request, async (em) => [await em.findOneOrFail(Purchase, 1), await em.findOneOrFail(Card, 1)]);
