@@ -209,6 +209,12 @@ static bool has_failed(void)
     return atomic_exchange(&has_dropped_lines, false);
 }
 
+static void warn_of_slow_load(void)
+{
+    fl_warn("node", "loading the record takes too long: this node's earlier history is "
+                    "incomplete until its next start");
+}
+
 static bool is_nearly_full(void)
 {
     return record_bytes >= NEARLY_FULL_BYTES;
@@ -324,8 +330,8 @@ void fl_record_file_attach(const char *directory, struct fl_node *node)
 {
     static const struct fl_line_sink sink = {
         .write = write_lines, .describe_gap = describe_gap, .batch_bytes = BATCH_BYTES};
-    static const struct fl_record_file file = {read_next, save_lines, has_saved_all, has_failed,
-                                               is_nearly_full};
+    static const struct fl_record_file file = {read_next,  save_lines,     has_saved_all,
+                                               has_failed, is_nearly_full, warn_of_slow_load};
 
     for (enum file i = 0; i < FILES; i++)
         snprintf(paths[i], sizeof paths[i], "%s/%s", directory, file_names[i]);

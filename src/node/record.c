@@ -1,6 +1,5 @@
 #include "node/record.h"
 
-#include "base/log.h"
 #include "node/internal.h"
 
 /* Lines are saved in each tick, or once they have this size. */
@@ -68,8 +67,7 @@ void fl_node__record_add(struct fl_node *node, struct fl_loss_line *line)
     }
     fl_loss_line_put(&record->deferred, node->instance, line);
     if (record->deferred.len > DEFERRED_BYTES_MAX && record->piece != FL_RECORD_PIECE_END) {
-        fl_warn("node", "loading the record takes too long: this node's earlier history is "
-                        "incomplete until its next start");
+        record->file->warn_of_slow_load();
         end_loading_early(record);
     }
 }

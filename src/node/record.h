@@ -27,6 +27,8 @@ struct fl_record_file {
     bool (*has_failed)(void);
     /* Whether the file will soon take no more lines, unless it is rewritten. */
     bool (*is_nearly_full)(void);
+    /* Tells the operator that loading has ended early, because too many lines waited for it. */
+    void (*warn_of_slow_load)(void);
 };
 
 struct fl_record {
