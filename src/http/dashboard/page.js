@@ -23,7 +23,7 @@ async function readResponse(response) {
 
 const authorization = (secret) => (secret ? { Authorization: `Bearer ${secret}` } : {});
 
-// Needed when the cluster has access rules. Only this tab has it, also if the browser restores the tab.
+// Needed when the cluster has access rules. Only this tab has it. A restored tab still has it.
 export const credential = {
   set: (value) => sessionStorage.setItem("credential", value),
   forget: () => sessionStorage.removeItem("credential"),
