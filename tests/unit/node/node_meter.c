@@ -85,6 +85,124 @@ TEST(a_name_is_kept_with_its_rank_behind_many_busier_ones)
     fl_meter_free(meter);
 }
 
+static void grant(struct fl_meter *meter, const char *team, const char *name)
+{
+    struct fl_effect effect = {.type = FL_EFF_ANSWER,
+                               .answer = FL_ANS_GRANTED,
+                               .owner = fl_str_from(team),
+                               .name = fl_str_from(name)};
+
+    fl_meter_effect(meter, &effect, true);
+}
+
+/* Each of `n_teams` teams acquires `n_each` names that never occur again. */
+static void grant_distinct_names(struct fl_meter *meter, unsigned n_teams, unsigned n_each)
+{
+    static unsigned serial;
+
+    for (unsigned i = 0; i < n_teams * n_each; i++) {
+        char team[32], name[32];
+
+        snprintf(team, sizeof team, "team-%u", i % n_teams);
+        snprintf(name, sizeof name, "invoice/%u", serial++);
+        grant(meter, team, name);
+    }
+}
+
+/* Returns 0 if the name is missing, and fails if it occurs twice. */
+static double rate_in(const struct fl_figures_name *names, unsigned n, const char *name)
+{
+    double per_s = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        if (strcmp(names[i].name, name) != 0)
+            continue;
+        assert_true(per_s == 0);
+        per_s = names[i].per_s;
+    }
+    return per_s;
+}
+
+TEST(the_busiest_lock_of_a_team_is_listed_among_150_busy_teams)
+{
+    struct fl_meter *meter = fl_meter_new(NULL, 0, key);
+    struct fl_figures *figures;
+
+    for (uint64_t ms = 0; ms < 62000; ms += 200) {
+        fl_meter_tick(meter, ms);
+        grant_distinct_names(meter, 150, 12);
+        grant(meter, "team-7", "frequent");
+        if (ms % 1000 == 0) {
+            grant(meter, "small", "shared");
+            grant(meter, "other", "shared");
+        }
+        if (ms % 10000 == 0)
+            grant(meter, "small", "rare");
+    }
+    figures = figures_of(meter);
+    assert_int_equal(figures->n_busiest, 3);
+    assert_string_equal(figures->busiest[0].name, "frequent");
+    assert_float_equal(rate_in(figures->busiest, 3, "shared"), 2, 0.4);
+    assert_float_equal(rate_in(figures->busiest, 3, "rare"), 0.1, 0.03);
+    free(figures);
+    fl_meter_free(meter);
+}
+
+TEST(the_counted_teams_are_bounded_and_idle_ones_make_room)
+{
+    struct fl_meter *meter = fl_meter_new(NULL, 0, key);
+    struct fl_figures *figures;
+
+    fl_meter_tick(meter, 1000);
+    grant_distinct_names(meter, 20000, 1);
+    figures = figures_of(meter);
+    assert_in_range(figures->n_busiest, 500, 1000);
+    free(figures);
+    for (uint64_t ms = 2000; ms <= 32000; ms += 1000)
+        fl_meter_tick(meter, ms);
+    grant_distinct_names(meter, 1, 20001);
+    grant(meter, "late", "own");
+    figures = figures_of(meter);
+    assert_true(rate_in(figures->busiest, figures->n_busiest, "own") > 0);
+    free(figures);
+    fl_meter_free(meter);
+}
+
+/* The effect of a refusal has no owner. */
+TEST(a_refused_acquire_counts_for_the_team_of_its_session)
+{
+    struct fl_meter *meter = fl_meter_new(NULL, 0, key);
+    struct fl_effect refusal = {.type = FL_EFF_ANSWER,
+                                .answer = FL_ANS_HELD,
+                                .session = rig_session(1),
+                                .name = FL_STR("polled")};
+    struct rig *rig = rig_new(0);
+    struct fl_figures *figures;
+
+    rig_lead(rig);
+    rig_ask(rig, 1,
+            (struct fl_request){.type = FL_REQ_OPEN_SESSION,
+                                .session = rig_session(1),
+                                .identity = FL_STR("small"),
+                                .open.client = FL_STR("client"),
+                                .open.ttl_ms = 3600000});
+    rig_settle(rig);
+    fl_meter_look(meter, rig->node);
+    fl_meter_effect(meter, &refusal, true);
+    for (unsigned i = 0; i < 999; i++) {
+        char name[32];
+
+        snprintf(name, sizeof name, "other/%u", i);
+        acquire(meter, name, FL_ANS_HELD);
+    }
+    figures = figures_of(meter);
+    assert_true(rate_in(figures->busiest, figures->n_busiest, "polled") > 0);
+    assert_true(rate_in(figures->contended, figures->n_contended, "polled") > 0);
+    free(figures);
+    fl_meter_free(meter);
+    rig_free(rig);
+}
+
 /* Session 1 holds the name, and sessions from 2 on wait. */
 static void form_queue(struct rig *rig, uint64_t request_id, const char *name, unsigned waiters)
 {
