@@ -15,9 +15,9 @@ void fl_team_meter_free(struct fl_team_meter *meter);
 /* A client at `address` has used the secret with this place among the document's items. */
 void fl_team_meter_used(struct fl_team_meter *meter, uint64_t now_ms, size_t item,
                         const char *address);
-/* Counts `n` acquires or queries of one of the document's teams. */
-void fl_team_meter_count(struct fl_team_meter *meter, const struct fl_team *team,
-                         enum fl_team_limit limit, unsigned n);
+/* Counts `n` acquires or queries of an identity. `team` is its fl_access_team(), or NULL. */
+void fl_team_meter_count(struct fl_team_meter *meter, struct fl_str identity,
+                         const struct fl_team *team, enum fl_team_limit limit, unsigned n);
 /* Call regularly. */
 void fl_team_meter_report(struct fl_team_meter *meter, uint64_t now_ms, struct fl_router *router);
 

@@ -231,6 +231,17 @@ class Teams(Secured):
             reasons[who] = {error_of(lambda: stub.Acquire(session_id=session, name=f"{who}/{i}"))[1] for i in range(40)}
         self.assertEqual(reasons, {"payments": {None, "RATE_LIMITED"}, "other": {None}})
 
+    def test_the_rates_of_a_team_that_only_a_pattern_matches_are_measured(self):
+        self.apply(self.next_document("test* acquire,read tests/"))
+        self.tool("team", "limit", "*", "acquires=1000", "queries=1000")
+        variables = environment(ENDPOINTS=self.bed.endpoints()) | self.certs.environment("tester")
+
+        def rates():
+            run(TOOL, "run", "tests/1", "--", "true", env=variables)
+            (team,) = json.loads(run(TOOL, "team", "ls", "--json", env=variables).stdout)["teams"]
+            return team["uses"]["acquires"]["used"], team["uses"]["queries"]["used"]
+        wait_for(lambda: all(rates()), "both rates")
+
     def test_a_change_interrupts_only_the_watches_whose_rights_it_ends(self):
         self.add("quiet"), self.add("leaving"), self.add("busy")
         quiet, leaving = (self.stub(who).watch(name=f"{who}/1") for who in ("quiet", "leaving"))
