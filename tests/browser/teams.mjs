@@ -62,12 +62,14 @@ async function aTeamSeesOnlyItself(page, stage) {
   await sees(page, "Secrets", "#team");
 }
 
-async function theOverviewSaysWhenATeamIsRefused(page, stage) {
+async function theOverviewSaysWhenATeamIsAtALimit(page, stage) {
   await stage.start({ rules: `${RULES}payout limit holds=1\n` });
   const payer = await stage.holder("payout", "payer", "payout/1");
-  await assert.rejects(payer.acquire("payout/2"), /OVER_QUOTA/);
   await enter(page, stage, "ops");
-  await matches(page, "#refused", /^A team is being refused.*payout\s+It has reached its limit of 1 holds/s);
+  await sees(page, "payout", "#refused");
+  assert.doesNotMatch(await text(page, "#refused"), /(is|are)( being)? refused/, "nothing has been refused yet");
+  await assert.rejects(payer.acquire("payout/2"), /OVER_QUOTA/);
+  await matches(page, "#refused", /^A team is at a limit.*payout\s+It has reached its limit of 1 holds/s);
   await fitsEverywhere(page, "refused");
   const leak = (list) => Object.assign(list.teams.find((team) => team.identity === "worker"), { shortages: ["descriptors"], connections: 7000 });
   await withAnswers(page, "AdminService/ListTeams", leak, async () => {
@@ -76,7 +78,7 @@ async function theOverviewSaysWhenATeamIsRefused(page, stage) {
     await sees(page, "Connections: 7,000", "#team");
   });
   await switchTo(page, stage, "payout");
-  await shows(page, { overview: "A team is being refused" });
+  await shows(page, { overview: "A team is at a limit" });
   await payer.release();
   await page.locator("#refused").waitFor({ state: "detached" });
   await page.route("**/v1/AdminService/ListTeams*", (route) => route.fulfill({ status: 429, json: { error: { reason: "RATE_LIMITED", message: "too many queries" } } }));
@@ -304,7 +306,7 @@ async function everyPageWorksWithALeaderOfTheLastRelease(page, stage) {
   await stage.holder("payout", "worker-1", "payout/1");
   await stage.holder("payout", "worker-10", "payout/10");
   await enter(page, stage, "ops");
-  await shows(page, { overview: "A team is being refused", teams: "100 % of holds", "teams?team=payout": "upgrade all nodes first",
+  await shows(page, { overview: "A team is at a limit", teams: "100 % of holds", "teams?team=payout": "upgrade all nodes first",
     oldest: "payout/10", waits: "No waiting requests", lost: "earlier", "names?name=payout/1": "This history may be incomplete" });
   assert.deepEqual(await column(page, "#history", "Client"), ["worker-1", "earlier"]);
   assert.equal(await button(page, "Force release").count(), 1);
@@ -313,7 +315,7 @@ async function everyPageWorksWithALeaderOfTheLastRelease(page, stage) {
   assert.deepEqual(await column(page, "#list", "Client"), ["worker-1"]);
 }
 
-await runStories([teamsAreListedByTheirNearestLimit, aTeamSeesOnlyItself, theOverviewSaysWhenATeamIsRefused, busierNamesOfOthersDoNotHideATeamsOwn,
+await runStories([teamsAreListedByTheirNearestLimit, aTeamSeesOnlyItself, theOverviewSaysWhenATeamIsAtALimit, busierNamesOfOthersDoNotHideATeamsOwn,
   aTeamSeesWhereItsHolderIs, theHistoryHasRefusalsAndOrigins, backShowsNothingOfThePreviousUser, yourNameEndsWithItsTab,
   aPastedSpaceDoesNotHideAHeldLock, aHoldersLinkLeadsToItsSessionAlone, aSlowForceReleaseShowsProgressAndCannotBeCancelled,
   onlyAllowedActionsAreOffered, everyPageWorksWithALeaderOfTheLastRelease]);

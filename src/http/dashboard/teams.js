@@ -1,4 +1,4 @@
-// The page Teams, and the overview's list of the teams that are being refused.
+// The page Teams, and the overview's list of the teams that are at a limit.
 import { CallError } from "./failures.js";
 import { count, duration, h, table } from "./page.js";
 import { id, missingNodes, name, note, otherHomes, time, unavailableRecord } from "./views.js";
@@ -17,7 +17,7 @@ import { id, missingNodes, name, note, otherHomes, time, unavailableRecord } fro
 // The same thresholds as in the alerts FencelockTeamNearLimit and FencelockTeamSecretExpires.
 const NEAR_SHARE = 0.8;
 const EXPIRES_SOON_MS = 14 * 24 * 3600 * 1000;
-const REFUSED_SHOWN = 5;
+const AT_LIMIT_SHOWN = 5;
 const SOURCES_SHOWN = 100;
 
 const LIMITS = new Map([["sessions", "Sessions"], ["holds", "Holds"], ["waits", "Waits"], ["watches", "Watches"],
@@ -64,32 +64,33 @@ function gauge(use, suffix = "") {
 }
 
 /**
+ * The figures do not tell whether a request has been refused, so the sentences do not claim it.
  * @param {Team} team
- * @returns {string[]} a sentence for each cause for which the team's requests are refused
+ * @returns {string[]} a sentence for each limit or share that the team has reached
  */
-function whyRefused(team) {
+function reachedLimits(team) {
   return [
     ...(team.shortages ?? []).map((resource) => `It has used up its share of the ${SHORTAGES.get(resource) ?? resource}.`),
     ...team.uses.filter((use) => shareOf(use) >= 1)
-      .map((use) => `It has reached its limit of ${count(use.limit)} ${use.name}${isRate(use) ? " per second" : ""}, so further ones are refused.`)];
+      .map((use) => `It has reached its limit of ${count(use.limit)} ${use.name}${isRate(use) ? " per second" : ""}. Requests that exceed this limit will be refused.`)];
 }
 
 /**
  * @param {Teams | null} list
  * @param {unknown} error why the list is missing, or null
- * @returns {Element | null} null if no team is known to be refused
+ * @returns {Element | null} null if no team is known to be at a limit or refused
  */
 export function refusals(list, error) {
   if (error instanceof CallError && error.reason === "RATE_LIMITED") {
     return h("section", { id: "refused" }, h("h2", {}, "Your team is being refused"),
       h("p", {}, "It has reached its limit of queries per second, which also applies to this page."));
   }
-  const refused = list ? mostUrgentFirst(list).filter((one) => whyRefused(one).length > 0) : [];
+  const atLimit = list ? mostUrgentFirst(list).filter((one) => reachedLimits(one).length > 0) : [];
   /** @type {Columns<Team>} */
-  const columns = [["Team", link], ["Why", (one) => whyRefused(one).join(" ")]];
-  if (refused.length === 0) return null;
-  return h("section", { id: "refused" }, h("h2", {}, refused.length === 1 ? "A team is being refused" : `${refused.length} teams are being refused`),
-    table(columns, refused.slice(0, REFUSED_SHOWN), ""), refused.length > REFUSED_SHOWN ? h("a", { href: "#teams" }, "More teams") : null);
+  const columns = [["Team", link], ["Why", (one) => reachedLimits(one).join(" ")]];
+  if (atLimit.length === 0) return null;
+  return h("section", { id: "refused" }, h("h2", {}, atLimit.length === 1 ? "A team is at a limit" : `${atLimit.length} teams are at a limit`),
+    table(columns, atLimit.slice(0, AT_LIMIT_SHOWN), ""), atLimit.length > AT_LIMIT_SHOWN ? h("a", { href: "#teams" }, "More teams") : null);
 }
 
 // --- Secrets ---
@@ -159,7 +160,7 @@ export function team(one, nowMs) {
     ["From", (secret) => (secret.address ? id(secret.address) : null)]];
   const sizes = [one.connections && `Connections: ${count(one.connections)}`, one.memory_bytes && `Memory: ${size(one.memory_bytes)}`];
   return h("section", { id: "team" }, h("h1", {}, id(one.identity), h("small", {}, sizes.filter(Boolean).join(" · "))),
-    whyRefused(one).map((text) => h("p", { class: "over" }, text)), table(uses, nearestFirst(one), ""), note(NOT_COUNTED),
+    reachedLimits(one).map((text) => h("p", { class: "over" }, text)), table(uses, nearestFirst(one), ""), note(NOT_COUNTED),
     h("h2", {}, "Secrets"), table(secrets, one.secrets, "No secrets: the team can sign in only with a certificate."));
 }
 
