@@ -79,6 +79,28 @@ TEST(the_session_closes_after_the_lost_callbacks)
     }
 }
 
+/* Answers with the number of closed sessions. */
+static void await_close_of_session(void *, struct fl_lock *, int, const struct fl_error_info *error)
+{
+    sem_post(&answer.told);
+    for (int ms = 0; fake.closed == 0 && ms < 10000; ms++)
+        usleep(1000);
+    take_answer(&answer, fake.closed, NULL, error);
+}
+
+TEST(a_close_waits_for_no_callback_because_of_a_promised_release)
+{
+    open_client(false);
+    fake.only_promises = true;
+    acquire(NULL);
+    assert_int_equal(fl_release_async(lock, await_close_of_session, NULL), 0);
+    sem_wait(&answer.told);
+    fl_client_close(client);
+    expect_answer(1);
+    fl_client_free(client);
+    fl_lock_free(lock);
+}
+
 TEST(freeing_a_client_notifies_only_other_threads)
 {
     struct fl_lock *own;

@@ -246,6 +246,14 @@ static void release(struct fl_rpc_client_call *call, const Fencelock__V1__Releas
         FENCELOCK__V1__OPEN_SESSION_RESPONSE__RELEASED__INIT;
     struct name *name = find_name(call, request->name);
 
+    if (fake.only_promises) {
+        Fencelock__V1__OpenSessionResponse__Promised promised =
+            FENCELOCK__V1__OPEN_SESSION_RESPONSE__PROMISED__INIT;
+
+        promised.request_id = request->request_id;
+        answer_stream(call, FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_PROMISED, &promised);
+        return;
+    }
     if (take_out(name, 0, request->token) || request->token == name->released) {
         name->released = request->token;
         released.request_id = request->request_id;
@@ -287,6 +295,7 @@ static void open_session(struct fl_rpc_client_call *call, bool is_new, uint32_t 
         pointers[opened.n_holds] = &holds[opened.n_holds];
         opened.n_holds++;
     }
+    opened.promises_releases = fake.only_promises;
     answer_stream(call, FENCELOCK__V1__OPEN_SESSION_RESPONSE__MESSAGE_OPENED, &opened);
 }
 

@@ -28,6 +28,7 @@ struct fake {
     atomic_int tables[2];        /* version of each cluster */
     atomic_bool is_down;         /* no connection can be made, unary calls fail at once */
     atomic_bool is_busy;         /* refuses acquires, and the next ones for a minute */
+    atomic_bool only_promises;   /* promises releases, and never commits them */
     atomic_bool has_redis;       /* cluster 0 has a Redis that does not answer */
     atomic_int leaderless_calls; /* this many calls about no lock fail at cluster 0 */
     atomic_int timed_out_waits;  /* this many acquires time out at once */
