@@ -13,4 +13,6 @@ test('hand_overs', python,
     args: files('hand_overs.py'),
     env: rig_environment,
     depends: [tortured_packages, fencelock_tool, fencelockd, netbox, bench_programs],
+    # On a starved machine, the TLS handshakes after a kill take longer than a new leader waits.
+    is_parallel: false,
     suite: ['cluster', 'long'], timeout: 900)
