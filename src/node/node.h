@@ -39,8 +39,7 @@
  *   N13 An identity that sends little passes the queue of entries, but never its own earlier
  *       commands, nor the leader's commands about its session (fair_share.c).
  *   N14 A release from a stream may be promised: answered once when it is in order, and again when
- *       it is committed. No read, refusal or quota at this leader contradicts a promise,
- *       except that lists and new watches show the applied state while the disks stall.
+ *       it is committed. No read, refusal or quota at this leader contradicts a promise.
  *   N15 A new leader shows an inherited hold, refuses a request because of it, or takes it away
  *       only when its session has repeated its releases, or after a second (promises.c). */
 #ifndef FL_NODE_NODE_H

@@ -188,12 +188,6 @@ struct scan {
     uint64_t serial;         /* of the last batch with a release that the answer must reflect */
 };
 
-/* While the disks of a majority hang, no successor can help, and operators need their lists. */
-static bool is_stalled(const struct fl_node *node)
-{
-    return node->in_flight != nullptr && node->now_ms >= node->in_flight->proposed_ms + GRACE_MS;
-}
-
 static void scan_all(struct scan *scan)
 {
     struct promises *promises = &scan->node->promises;
@@ -287,17 +281,24 @@ static void scan_request(struct scan *scan)
         scan_session(scan, request->session);
     else if (is_about_one_name(request))
         scan_name(scan, request->name);
-    else if (fl_node__shows_holds(request) && !is_stalled(scan->node))
+    else if (fl_node__shows_holds(request))
         scan_all(scan);
 }
 
 /* --- Deferred requests --- */
 
-static bool is_same_request(const void *value, const void *key)
+/* `key` is a cancel. If it names a call, it does not concern a later call that repeats the
+ * request. */
+static bool is_cancelled_by(const void *value, const void *key)
 {
-    const struct pending *p = value, *other = key;
+    const struct pending *p = value, *cancel = key;
+    struct fl_request request;
 
-    return p->request_id == other->request_id && fl_session_id_equal(p->session, other->session);
+    if (p->request_id != cancel->request_id || !fl_session_id_equal(p->session, cancel->session))
+        return false;
+    return cancel->call_id == 0 || p->type != FL_REQ_ACQUIRE ||
+           fl_request_decode(p->message, p->message_len, &request) < 0 ||
+           fl_call_id_short(request.acquire.call_id) == fl_call_id_short(cancel->call_id);
 }
 
 static uint64_t hash_of(const struct fl_node *node, const struct pending *p)
@@ -314,6 +315,12 @@ static struct fl_list *list_of_batch(struct fl_node *node, uint64_t serial)
     return &FL_CONTAINER_OF(at, struct batch, in_node)->deferred;
 }
 
+static bool is_stalled(const struct fl_node *node)
+{
+    return node->in_flight != nullptr && node->now_ms >= node->in_flight->proposed_ms + GRACE_MS;
+}
+
+/* True: the request is deferred, or refused because its wait might never end. */
 static bool defer(struct link *link, const struct scan *scan)
 {
     struct fl_node *node = scan->node;
@@ -322,6 +329,12 @@ static bool defer(struct link *link, const struct scan *scan)
 
     if (list == nullptr && !is_pending(node, scan->serial))
         return false;
+    if (list == nullptr && is_stalled(node)) {
+        fl_node__refuse_busy(node, link, scan->request,
+                             "the answer depends on a release that the nodes' disks have not "
+                             "stored for a second: retry later, and see `fencelock status`");
+        return true;
+    }
     if (list == nullptr) {
         list = list_of_batch(node, scan->serial);
         fl_node__batch_end_patience(node);
@@ -400,13 +413,13 @@ static void serve(struct fl_node *node, struct pending *p)
 }
 
 void fl_node__promises_before_cancel(struct fl_node *node, struct fl_session_id session,
-                                     uint64_t request_id)
+                                     uint64_t request_id, fl_call_id call_id)
 {
-    const struct pending key = {.session = session, .request_id = request_id};
+    const struct pending key = {.session = session, .request_id = request_id, .call_id = call_id};
     struct pending *p;
 
     while (node->promises.cancellable.len != 0 &&
-           (p = fl_map_find(&node->promises.cancellable, hash_of(node, &key), is_same_request,
+           (p = fl_map_find(&node->promises.cancellable, hash_of(node, &key), is_cancelled_by,
                             &key)) != nullptr)
         serve(node, p);
 }

@@ -343,7 +343,7 @@ TEST_WITH(no_read_waits_for_a_release_that_was_not_promised, struct rig *rig)
     assert_int_equal(n_holders(rig, read), 1);
 }
 
-TEST_WITH(hung_disks_delay_a_list_for_only_a_second, struct rig *rig)
+TEST_WITH(while_disks_hang_a_read_is_refused_instead_of_showing_a_promised_release, struct rig *rig)
 {
     uint64_t early, late, read;
 
@@ -357,8 +357,12 @@ TEST_WITH(hung_disks_delay_a_list_for_only_a_second, struct rig *rig)
     late = list(rig);
     confirm(rig);
     confirm(rig);
-    assert_true(rig_has_reply(rig, early, FL_ANS_OK) && rig_has_reply(rig, late, FL_ANS_OK));
-    assert_null(rig_reply(rig, read));
+    assert_true(rig_has_status(rig, early, FL_REPLY_BUSY));
+    assert_true(rig_has_status(rig, late, FL_REPLY_BUSY));
+    assert_true(rig_has_status(rig, read, FL_REPLY_BUSY));
+    read = describe(rig, "other");
+    confirm(rig);
+    assert_int_equal(n_holders(rig, read), 0);
 }
 
 TEST_WITH(a_new_watch_waits_for_a_promised_release_unless_it_is_cancelled, struct rig *rig)
@@ -658,6 +662,27 @@ TEST_WITH(a_cancel_does_not_overtake_its_deferred_acquire, struct rig *rig)
     rig_live(rig, 50);
     assert_int_equal(rig_count(rig, FL_CMD_ACQUIRE, last), 1);
     assert_true(rig_has_reply(rig, tag, FL_ANS_CANCELLED));
+}
+
+TEST_WITH(a_late_cancel_of_an_earlier_call_leaves_its_repetition_deferred, struct rig *rig)
+{
+    struct fl_request repetition = try_of(rig, BOB, "a", FL_MODE_EXCLUSIVE);
+    struct fl_request cancel = {.type = FL_REQ_CANCEL,
+                                .session = repetition.session,
+                                .cancel.request_id = repetition.acquire.request_id,
+                                .cancel.call_id = 1,
+                                .cancel.abandon = true};
+    uint64_t tag;
+
+    change_leader(rig);
+    repetition.acquire.call_id = 2;
+    tag = rig_ask(rig, 2, repetition);
+    rig_ask(rig, 1, cancel);
+    expect_deferred(rig, tag);
+    cancel.cancel.call_id = 2;
+    rig_ask(rig, 2, cancel);
+    rig_live(rig, 50);
+    assert_non_null(rig_reply(rig, tag));
 }
 
 TEST_WITH(a_deferred_acquire_ends_with_its_link, struct rig *rig)
