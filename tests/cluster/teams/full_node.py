@@ -70,6 +70,25 @@ class FullNode(Leaking):
         self.leaky.KeepAlive(session_id=self.session)
         self.leaky.Release(session_id=self.session, name="leaky/held", token=self.token)
 
+    def fill_record(self) -> None:
+        """With lost locks, because these never count as a flood. Ends when the first one has had to make room."""
+        operator = self.stub("ops")
+        for turn in itertools.count():
+            session = operator.create_session(ttl_ms=HOUR_MS, client=CLIENT)
+            for at in range(0, 4096, 64):
+                operator.Acquire(session_id=session, value="v" * 1024,
+                                 locks=[{"name": f"past/{turn}/{at + i}/".ljust(400, "n")} for i in range(64)])
+            operator.EndSession(session_id=session, reason="r" * 200)
+            if turn and not operator.ListRecord(name="past/0/5/".ljust(400, "n"), only_lost=True).events:
+                return
+
+    def test_leases_and_connections_with_a_full_record(self) -> None:
+        def leak() -> None:
+            self.send(lambda: [self.acquire(name=self.name(200), lease_ms=HOUR_MS, client=CLIENT)])
+            self.in_threads(lambda: self.leak_idle(1), 20)
+        self.fill_record()
+        self.leak_until_short(leak)
+
     def test_connections(self):
         self.leak_until_short(lambda: self.in_threads(lambda: self.leak_idle(1), 200))
         self.in_threads(lambda: self.leak_idle(1), 3000)
