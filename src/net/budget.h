@@ -29,6 +29,7 @@ struct fl_budget_entry {
     struct fl_list link; /* in `fresh` or `idle`, while it is small and has no request */
     void (*evict)(struct fl_budget_entry *entry, const char *why); /* closes the connection */
     size_t bytes;
+    uint64_t entered_ms;
     struct fl_list of_host;
     uint16_t host;
     bool was_busy;     /* it has had a request */

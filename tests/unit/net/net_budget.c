@@ -278,6 +278,24 @@ TEST(authenticated_clients_leave_most_of_the_reserved_descriptors)
     end(by_fd, 100);
 }
 
+/* After the loss of a node, more clients arrive than the reserve has room for. */
+TEST(a_refused_client_does_not_close_a_newcomer_for_which_a_team_will_make_room)
+{
+    const struct rlimit few = {100, 100};
+    const struct sockaddr_in from = {.sin_family = AF_INET};
+    const struct sockaddr *host = (const struct sockaddr *)&from;
+    struct fl_budget_entry first = {.evict = evict, .may_displace = true}, later = first;
+
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &few), 0);
+    begin(MIB);
+    assert_int_equal(fl_budget_enter(&budget, &first, 76, host, 5000), 0);
+    assert_int_equal(fl_budget_enter(&budget, &later, 88, host, 6999), 0);
+    assert_true(fl_budget_has(&first) && !fl_budget_has(&later));
+    assert_int_equal(fl_budget_enter(&budget, &later, 88, host, 7000), 0);
+    assert_false(fl_budget_has(&first)); /* it has had its time to authenticate */
+    end(&first, 1);
+}
+
 TEST(a_refused_client_gets_the_descriptor_of_a_stranger_at_its_next_attempt)
 {
     const struct rlimit few = {100, 100};
