@@ -90,6 +90,9 @@ void fl_conn_trust(struct fl_conn *c);
  * of for its certificate. A connection with the secrets of several teams comes from a proxy, and
  * counts for none of them. */
 void fl_conn_trust_team(struct fl_conn *c, struct fl_str identity);
+/* Says whether the connection only carries a session that has no lock or wait. Such a connection is
+ * among the first that its team gives up (net/shares.h). */
+void fl_conn_set_unused(struct fl_conn *c, bool is_unused);
 
 /* Copies the data, and sends it at the end of the turn. FL_E_NOMEM, FL_E_CLOSED: nothing was
  * written. */

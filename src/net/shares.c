@@ -249,19 +249,46 @@ static struct fl_team_share *find_displaced(const struct fl_shares *shares)
     return (int64_t)team->bytes >= memory.spare ? team : nullptr; /* or it is not the cause */
 }
 
-/* Takes the newest connection, so that those from before the shortage stay. Its session does not
- * end, and its client resumes it. */
-static void displace(struct fl_shares *shares, struct fl_team_share *team,
-                     const struct fl_share_entry *newcomer)
+/* Returns the newest connection that has had time to resume, so that those from before the shortage
+ * stay. If all are new, it returns the oldest, so that each gets as long a turn as possible. */
+static struct fl_share_entry *find_replaceable(const struct fl_team_share *team, bool only_unused,
+                                               uint64_t now_ms)
 {
+    struct fl_share_entry *found = nullptr;
+
+    for (const struct fl_list *link = &team->entries; link->prev != &team->entries;
+         link = link->prev) {
+        if (only_unused && !newest_of(link)->is_unused)
+            continue;
+        found = newest_of(link);
+        if (now_ms >= found->joined_ms + FL_SHARES_NEW_MS)
+            break;
+    }
+    return found;
+}
+
+/* Never returns the newcomer: that is the last of at least two, and neither idle nor unused yet. */
+static struct fl_share_entry *choose_displaced(const struct fl_shares *shares,
+                                               const struct fl_team_share *team, uint64_t now_ms)
+{
+    bool is_small =
+        free_descriptors(shares) < 0 && (int64_t)team->n < descriptor_room(shares).spare;
     struct fl_share_entry *entry = longest_idle(team);
+
+    if (entry != NULL && (is_small || now_ms >= entry->idle_since_ms + FL_SHARES_IDLE_MS))
+        return entry;
+    entry = find_replaceable(team, true, now_ms);
+    return entry != NULL ? entry : find_replaceable(team, false, now_ms);
+}
+
+/* A session on the closed connection does not end, and its client resumes it. */
+static void displace(struct fl_shares *shares, struct fl_team_share *team, uint64_t now_ms)
+{
+    struct fl_share_entry *entry;
 
     if (team->n == 1)
         return;
-    if (entry == NULL)
-        entry = newest_of(&team->entries);
-    if (entry == newcomer)
-        entry = newest_of(&newcomer->of_team);
+    entry = choose_displaced(shares, team, now_ms);
     (void)entry->close(entry, true);
     fl_shares_leave(shares, entry);
 }
@@ -277,13 +304,14 @@ void fl_shares_join(struct fl_shares *shares, struct fl_share_entry *entry, stru
     entry->team = team != NULL ? team : team_new(shares, identity);
     fl_list_append(&entry->team->entries, &entry->of_team);
     fl_list_init(&entry->in_idle);
+    entry->joined_ms = now_ms;
     entry->team->n++;
     shares->n++;
     if (shares->bytes >= shares->measured_bytes + MEASURE_EVERY_BYTES)
         measure(shares);
     close_all_idle(shares, now_ms);
     if (is_new && (team = find_displaced(shares)) != NULL)
-        displace(shares, team, entry);
+        displace(shares, team, now_ms);
 }
 
 /* The kernel assigns the lowest free descriptor, so all below `fd` are in use. A descriptor that

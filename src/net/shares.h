@@ -7,8 +7,9 @@
  *    call.
  * 2. If that is not enough, the gateway refuses its new sessions. See fl_shares_shortages().
  * 3. Resumes are never refused, so the team can still grow, for example when another node is lost.
- *    Once the process is full, each new connection takes the place of the largest team's newest
- *    one. Without this, the process would turn away all teams alike, or run out of memory.
+ *    Once the process is full, each new connection takes the place of one of the largest team's.
+ *    Without this, the process would turn away all teams alike, or run out of memory. Sessions
+ *    without locks go first, and every newcomer gets time to resume.
  *
  * This file does no I/O. net/conn.c tells it about connections, and closes them for it. */
 #ifndef FL_NET_SHARES_H
@@ -24,6 +25,8 @@
 /* A client often makes several calls in a row, such as a query and then a resume. Its connection
  * counts as idle only after this time. */
 #define FL_SHARES_IDLE_MS 500
+/* A connection is new for this time, in which it can resume its session, even after an election. */
+#define FL_SHARES_NEW_MS 2000
 /* A team whose connections use less memory than this is never the cause of a shortage. */
 #define FL_SHARES_LITTLE_BYTES (4 * 1024 * 1024)
 
@@ -45,7 +48,8 @@ struct fl_share_entry {
     struct fl_team_share *team; /* NULL: it counts for no team */
     struct fl_list of_team, in_idle;
     size_t bytes;
-    uint64_t idle_since_ms;
+    uint64_t joined_ms, idle_since_ms;
+    bool is_unused; /* set by the owner: it only carries a session that has no lock or wait */
 };
 
 struct fl_shares {

@@ -143,6 +143,7 @@ TEST(when_nothing_is_left_a_newcomer_displaces_the_newest_of_the_largest_team)
 
     while (process.shares.n < POOL)
         last = connect_as("leaky", true);
+    pass(FL_SHARES_NEW_MS);
     assert_int_equal(count_closed(), 0);
     connect_as("leaky", true);
     assert_true(last->is_closed);
@@ -151,6 +152,45 @@ TEST(when_nothing_is_left_a_newcomer_displaces_the_newest_of_the_largest_team)
     assert_int_equal(process.shares.n, POOL);
     assert_int_equal(oldest->entry.team->n, POOL - 101);
     assert_false(small->is_closed || oldest->is_closed);
+}
+
+static void fill_process(void)
+{
+    while (process.shares.n < POOL)
+        connect_as("leaky", true);
+    pass(FL_SHARES_NEW_MS);
+}
+
+TEST(a_newcomer_has_time_to_resume_before_it_is_displaced)
+{
+    struct client *resuming, *between_calls;
+
+    fill_process();
+    resuming = connect_as("leaky", true);
+    between_calls = connect_as("leaky", false);
+    for (unsigned i = 0; i < POOL - 2; i++)
+        connect_as("leaky", true);
+    assert_false(resuming->is_closed || between_calls->is_closed);
+    connect_as("leaky", true); /* all are new, so they take turns */
+    assert_true(resuming->is_closed);
+    assert_int_equal(process.shares.n, POOL);
+}
+
+TEST(sessions_without_locks_are_displaced_first)
+{
+    struct client *holder;
+
+    fill_process();
+    for (unsigned i = 0; i < 10; i++)
+        process.clients[i].entry.is_unused = true;
+    holder = connect_as("leaky", true);
+    for (unsigned i = 0; i < 100; i++) {
+        pass(100);
+        connect_as("leaky", true)->entry.is_unused = true;
+    }
+    assert_false(holder->is_closed);
+    for (unsigned i = 0; i < POOL; i++)
+        assert_int_equal(process.clients[i].is_closed, i < 10);
 }
 
 TEST(a_team_that_was_let_in_last_can_open_sessions_in_a_full_process)
@@ -198,4 +238,5 @@ TEST(a_shortage_of_memory_with_another_cause_spares_the_smaller_teams)
 }
 
 SEEDED_BUGS(FL_BUG_SHARE_OF_ALL_TEAMS, FL_BUG_SHARE_KEEPS_IDLE, FL_BUG_SHARE_CLOSES_BUSY,
-            FL_BUG_SHARE_CLOSES_AT_ONCE, FL_BUG_SHARE_NEVER_DISPLACES, FL_BUG_SHARE_IGNORES_MEMORY)
+            FL_BUG_SHARE_CLOSES_AT_ONCE, FL_BUG_SHARE_NEVER_DISPLACES, FL_BUG_SHARE_IGNORES_MEMORY,
+            FL_BUG_SHARE_DISPLACES_NEWCOMER, FL_BUG_SHARE_DISPLACES_HOLDER)
