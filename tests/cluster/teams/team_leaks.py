@@ -4,7 +4,7 @@ import unittest
 
 from cluster.teams.leaking import HOUR_MS, Leaking
 from rig import wait_for
-from rig.calls import error_of
+from rig.calls import error_of, lock_pb2
 
 DESCRIPTORS = 256  # of which 64 are reserved
 
@@ -53,6 +53,7 @@ class Descriptors(Leaking):
             pass
         self.assertEqual(error_of(lambda: leaky.Acquire(**request))[1], "BUSY")
         self.assertEqual(leaky.Acquire(**request, lease_id=grant.lease_id, resume=True).token, grant.token)
+        self.assertEqual(leaky.Acquire(**request | {"wait_ms": 0}, lease_id=grant.lease_id).token, grant.token)
 
     def metrics(self):
         return self.http(1, "/metrics").body
@@ -85,12 +86,21 @@ class LossOfANode(Leaking):
                 sessions.append(opened.session_id)
         with self.new_stub("leaky", others[0]) as stub:
             self.assertEqual(error_of(stub.create_session)[1], "BUSY")
+            working = leaked[lost][::7]
+            for session in working:
+                self.assertTrue(stub.Acquire(session_id=session, name=f"leaky/{session}").granted)
 
         self.bed.kill(lost)
         self.bed.leader(among=others)
         self.await_everywhere("small")
+        holders = []
         for i, session in enumerate(leaked[lost]):
-            self.assertTrue(self.connect("leaky", others[i % 2]).open_session(resume=session))
+            connection = self.connect("leaky", others[i % 2])
+            if connection.open_session(resume=session).holds:
+                holders.append((connection, session))
+        self.assertEqual([session for _, session in holders], working)
+        for connection, session in holders:  # the sessions without a lock have made room, and not these
+            self.assertIsNotNone(connection.call("KeepAlive", lock_pb2.KeepAliveRequest(session_id=session)))
         for i, session in enumerate(small):
             opened = self.connect("small", others[i % 2]).open_session(resume=session)
             self.assertEqual([hold.name for hold in opened.holds], [f"small/{session}"])
