@@ -13,10 +13,6 @@
 #include "base/text.h"
 #include "core/access.h"
 
-/* After a credential expired, its client may keep and release its locks for this time (C67). A
- * credential that is removed from the document is invalid at once. */
-#define FL_CREDENTIAL_GRACE_MS (3600u * 1000)
-
 struct fl_credentials;
 
 struct fl_credential {

@@ -72,4 +72,8 @@ const uint32_t *fl_access_limits(const struct fl_access *access, struct fl_str i
 /* Whether any client has this limit. */
 bool fl_access_has_limit(const struct fl_access *access, enum fl_team_limit limit);
 
+/* After a credential expired, its client may keep and release its locks for this time (C67). A
+ * credential that is removed from the document is invalid at once. */
+#define FL_CREDENTIAL_GRACE_MS (3600u * 1000)
+
 #endif

@@ -57,7 +57,7 @@ const char *fl_loss_cause_text(enum fl_loss_cause cause)
         [FL_LOSS_OUTAGE] = "the session could not be renewed",
         [FL_LOSS_SILENT] = "the cluster was up, but heartbeats stopped: check the client, its "
                            "network and its gateway",
-        [FL_LOSS_CREDENTIAL] = "the session expired, because its secret was removed",
+        [FL_LOSS_CREDENTIAL] = "the session expired, because its secret was removed or expired",
         [FL_LOSS_GAVE_UP] = "the client stopped its work, because it could not renew in time",
         [FL_LOSS_NO_PROGRESS] = "the client gave the lock up, because its work reported no "
                                 "progress within max_hold",

@@ -5,6 +5,7 @@ import pathlib
 import re
 import subprocess
 import threading
+import time
 import unittest
 
 from cluster.teams.team_bed import Secured, hash_of
@@ -167,7 +168,8 @@ class Teams(Secured):
         self.assertEqual(job.wait(PATIENCE), 0)
 
     def test_a_lock_that_ends_with_its_secret_has_that_cause(self):
-        causes = {"rotated": "credential", "removed": "credential", "crashed": "silent"}
+        causes = {"rotated": "credential", "removed": "credential", "crashed": "silent", "expired": "credential",
+                  "in-grace": "silent"}
         for team in causes:
             self.add(team)
         self.tool("team", "rotate", "rotated")
@@ -177,6 +179,11 @@ class Teams(Secured):
             stub.Acquire(session_id=session, name=f"{team}/1")
         self.tool("team", "remove", "rotated", "--secret", hash_of(self.secrets["rotated"])[:8])
         self.tool("team", "remove", "removed")
+        document = self.next_document()
+        for team, ago_s in ("expired", 3660), ("in-grace", 60):  # a secret keeps its sessions for one more hour
+            expiry = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - ago_s))
+            document = re.sub(f"({hash_of(self.secrets[team])}).*", rf"\1 expires={expiry}", document)
+        self.apply(document)
         wait_for(lambda: not any(self.json("describe", f"{team}/1")["held"] for team in causes), "the expiries")
         self.bed.converged()
         self.assertEqual({loss["identity"]: loss["cause"] for loss in self.json("history", "--lost")["losses"]}, causes)
