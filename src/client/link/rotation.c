@@ -9,7 +9,7 @@
 
 #define FEATURES_PATH   "/fencelock.v1.LockService/GetFeatures"
 #define KEEP_ALIVE_PATH "/fencelock.v1.LockService/KeepAlive"
-/* The pause after a failed trial doubles between these limits, because each refusal is a line in
+/* The pause after a refused trial doubles between these limits, because each refusal is a line in
  * the cluster's audit log. */
 #define PAUSE_MS_MIN 5000
 #define PAUSE_MS_MAX 300000
@@ -24,15 +24,32 @@ static void adopt_header(struct fl_cluster *cluster, const char *header)
     fl_call__update_watches(cluster);
 }
 
-static void end_trial(struct fl_cluster *cluster, bool is_accepted)
+/* Such a call says nothing about the secret, so the next tick repeats the trial. */
+static bool is_unanswered(const struct fl_rpc_status *status)
 {
-    struct fl_secrets *secrets = &cluster->secrets;
-    bool is_in_file = secrets->tried_changes == cluster->service->credential.changes;
+    return status->code == FL_RPC_UNAVAILABLE || status->code == FL_RPC_DEADLINE_EXCEEDED ||
+           status->code == FL_RPC_ABORTED || status->code == FL_RPC_CANCELLED;
+}
 
+static void pause_trials(struct fl_secrets *secrets)
+{
     secrets->pause_ms = secrets->pause_ms == 0 ? PAUSE_MS_MIN : 2 * secrets->pause_ms;
     if (secrets->pause_ms > PAUSE_MS_MAX)
         secrets->pause_ms = PAUSE_MS_MAX;
     secrets->retry_at_ms = fl_client_now_ms() + secrets->pause_ms;
+}
+
+/* `status` is the result of the trial's last call. */
+static void end_trial(struct fl_cluster *cluster, const struct fl_rpc_status *status,
+                      bool is_accepted)
+{
+    struct fl_secrets *secrets = &cluster->secrets;
+    bool is_in_file = secrets->tried_changes == cluster->service->credential.changes;
+
+    if (is_unanswered(status))
+        secrets->retry_at_ms = 0;
+    else
+        pause_trials(secrets);
     /* If the file has changed again, a refusal may have given the client a newer secret. */
     if (is_accepted && is_in_file && !cluster->service->is_stopping)
         adopt_header(cluster, secrets->on_trial);
@@ -95,7 +112,7 @@ static void note_identity(struct fl_rpc_client_call *, void *ctx, const uint8_t 
 static void on_kept_alive(struct fl_rpc_client_call *, void *ctx,
                           const struct fl_rpc_status *status, bool)
 {
-    end_trial(ctx, status->code == FL_RPC_OK);
+    end_trial(ctx, status, status->code == FL_RPC_OK);
 }
 
 static void on_old_secret_checked(struct fl_rpc_client_call *, void *ctx,
@@ -106,7 +123,7 @@ static void on_old_secret_checked(struct fl_rpc_client_call *, void *ctx,
     bool is_useless =
         status->code == FL_RPC_UNAUTHENTICATED && cluster->session.state != FL_SESSION_LIVE;
 
-    end_trial(cluster,
+    end_trial(cluster, status,
               is_useless || (identities[1] != NULL && strcmp(identities[0], identities[1]) == 0));
 }
 
@@ -136,7 +153,7 @@ static void on_new_secret_checked(struct fl_rpc_client_call *, void *ctx,
     bool is_valid = status->code == FL_RPC_OK || status->code == FL_RPC_RESOURCE_EXHAUSTED;
 
     if (!is_valid || !start_identity_check(ctx))
-        end_trial(ctx, false);
+        end_trial(ctx, status, false);
 }
 
 static void start_trial(struct fl_cluster *cluster)

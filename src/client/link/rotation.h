@@ -9,8 +9,9 @@
  *    without a session calls GetFeatures with the old secret instead, and compares the identities.
  *
  * After a success, the session and the watches continue on new streams of the same connections, so
- * the cluster sees no further use of the old secret. A failed trial is repeated after growing
- * pauses. Only a secret that the cluster refuses is replaced without a trial.
+ * the cluster sees no further use of the old secret. A refused trial is repeated after growing
+ * pauses, and an unanswered one at the next read of the file. Only a secret that the cluster
+ * refuses is replaced without a trial.
  *
  * Only for the loop thread. */
 #ifndef FL_CLIENT_LINK_ROTATION_H

@@ -19,7 +19,7 @@ struct fl_secrets {
     char *identities[2];    /* owned: what the trial's two calls have answered, or NULL */
     unsigned step;          /* the index of the trial's running call */
     unsigned tried_changes; /* the file's `changes` when the last trial began */
-    uint32_t pause_ms;      /* after the last trial of that secret */
+    uint32_t pause_ms;      /* after the last refusal of that secret */
     uint64_t retry_at_ms;
 };
 

@@ -4,10 +4,14 @@
 """
 import hashlib
 import time
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
 
 from clients.conformance.kinds import HOUR
 from clients.conformance.runner import MINUTE, Service, main
 from rig import replace_file
+from rig.calls import lock_pb2
 
 SCENARIOS = []
 scenario = SCENARIOS.append
@@ -145,6 +149,45 @@ def an_unknown_secret_is_tried_seldom_until_the_cluster_knows_it(s):
     s.service.set_secrets(s.service.secrets())
     await_takeover(s, old, new)
     lock("release").ok()
+
+
+@scenario
+def a_trial_that_gets_no_answer_is_repeated_soon(s):
+    """The gateway is a fake, because a real one cannot be made to fail only the trials."""
+    trials, used = [], []
+
+    def secret_of(context):
+        return dict(context.invocation_metadata())["authorization"].removeprefix("Bearer ")
+
+    def get_features(_, context):
+        if secret_of(context) == "new":
+            trials.append(time.monotonic())
+            if len(trials) < 5:
+                context.abort(grpc.StatusCode.UNAVAILABLE, "no leader")
+        return lock_pb2.GetFeaturesResponse(identity="by-file").SerializeToString()
+
+    def describe(_, context):
+        used.append(secret_of(context))
+        return b""
+
+    gateway, certs, file = grpc.server(ThreadPoolExecutor(2)), s.service.dir / "certs", s.service.dir / "for-fake"
+    gateway.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("fencelock.v1.LockService", {
+        "GetFeatures": grpc.unary_unary_rpc_method_handler(get_features),
+        "Describe": grpc.unary_unary_rpc_method_handler(describe)})])
+    port = gateway.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials(
+        [((certs / "node.key").read_bytes(), (certs / "node.crt").read_bytes())]))
+    gateway.start()
+    s.callback(gateway.stop, 0)
+    file.write_text("old")
+    client = s.client(endpoints=f"127.0.0.1:{port}", credential=None, credential_file=file)
+    client("describe", name=s.name).ok()
+    replace_file(file, "new")
+    started = time.monotonic()
+    while used[-1] != "new":
+        assert time.monotonic() < started + 70, trials  # after four refusals, it would take 75 s
+        time.sleep(0.5)
+        client("describe", name=s.name).ok()
+    assert len(trials) == 5, trials
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ import (
 
 const (
 	credentialPoll = 2500 * time.Millisecond
-	// The pause after a failed trial doubles between these limits, because each refusal is a line in the audit log.
+	// The pause after a refused trial doubles between these limits, because each refusal is a line in the audit log.
 	trialPauseMin, trialPauseMax = 5 * time.Second, 5 * time.Minute
 )
 
@@ -94,11 +94,15 @@ func (k *cluster) rotate(secret string) {
 		k.trialPause = 0
 	}
 	k.tried, k.retryAt = secret, clock.Never
-	k.trialPause = min(max(2*k.trialPause, trialPauseMin), trialPauseMax)
 	go func() {
-		isAccepted := k.accepts(k.connections, link, secret)
+		isAccepted, err := k.accepts(k.connections, link, secret)
 		k.lockedStep(func() {
-			if k.retryAt = clock.Now() + k.trialPause; isAccepted {
+			// An unanswered call says nothing about the secret, so the next poll repeats the trial.
+			if k.retryAt = clock.Now(); !fault.Has(err, fault.NoLeader, fault.Unreachable, fault.Timeout, fault.Closed) {
+				k.trialPause = min(max(2*k.trialPause, trialPauseMin), trialPauseMax)
+				k.retryAt += k.trialPause
+			}
+			if isAccepted {
 				k.adopt(secret)
 			}
 		})
@@ -127,29 +131,30 @@ func (k *cluster) adopt(secret string) {
 	}
 }
 
-// accepts reports whether the gateway knows the secret, and whether it has the client's present identity.
-func (k *cluster) accepts(ctx context.Context, link *rpc.Link, secret string) bool {
+// accepts reports whether the gateway knows the secret, and whether it has the client's present identity. It also
+// returns the error of its last call.
+func (k *cluster) accepts(ctx context.Context, link *rpc.Link, secret string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*k.Timeout)
 	defer cancel()
 	// A KeepAlive alone would accept an expired secret. A gateway checks the secret before the team's limit on queries.
 	caller, err := rpc.Call[wire.Features](rpc.WithSecret(ctx, secret), link, "GetFeatures", wire.Empty{})
 	if err != nil && !fault.Has(err, fault.Limited) {
-		return false
+		return false, err
 	}
 	var keepAlive wire.KeepAliveRequest
 	var old string
 	if k.locked(func() { keepAlive.SessionID, old = k.session.ID(), k.sessionSecret }); keepAlive.SessionID != "" {
 		_, err = rpc.Call[wire.Empty](rpc.WithSecret(ctx, secret), link, "KeepAlive", keepAlive)
-		return err == nil
+		return err == nil, err
 	}
 	if err != nil || caller.Identity == "" { // A gateway of 0.13.0 names none, so the old secret stays until it is refused.
-		return false
+		return false, err
 	}
 	former, err := rpc.Call[wire.Features](rpc.WithSecret(ctx, old), link, "GetFeatures", wire.Empty{})
 	if fault.Has(err, fault.Credential) {
 		var hasSession bool
 		k.locked(func() { hasSession = k.session.IsLive() })
-		return !hasSession
+		return !hasSession, err
 	}
-	return err == nil && former.Identity == caller.Identity
+	return err == nil && former.Identity == caller.Identity, err
 }

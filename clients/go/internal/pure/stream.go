@@ -127,7 +127,10 @@ func refusesCredential(message *wire.SessionResponse) bool {
 // is delivered.
 func (k *cluster) tryCredential(s *stream, refusal *wire.SessionResponse) {
 	secret := k.Credential.Renew(s.ctx)
-	isAccepted := secret != s.secret && k.accepts(s.ctx, s.link, secret)
+	var isAccepted bool
+	if secret != s.secret {
+		isAccepted, _ = k.accepts(s.ctx, s.link, secret)
+	}
 	k.lockedStep(func() {
 		if isAccepted {
 			k.adopt(secret)
