@@ -2,126 +2,313 @@
 // Makes a claimed transaction of MikroORM read current rows, without losing a change.
 //
 // MikroORM answers queries from the entities that it has already loaded, so a claim clears the EntityManager. It must not
-// reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
-// entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
+// reload those entities, because concurrent transactions of a request share them. The transaction therefore loads copies.
+//
+// - Until the commit, MikroORM would ignore a change of an earlier entity. Each flush fails if it finds such a change.
+// - At the commit, MikroORM would join both sets of objects, and leave two for one row. mergeInto() replaces that step. The
+//   request keeps one object for each row, all relations lead to those objects, and a copy becomes a view of its row's object.
 const { FenceError } = require("./fence-stores");
 
 /**
- * The entities that claims have detached from each manager. `recent` has those of its last claimed transaction. With
- * em.begin(), a manager can run any number of transactions, so the `older` entities must not be kept alive.
- * @type {WeakMap<object, { transaction: object, recent: any[], older: WeakRef<any>[] }>}
+ * The entities that claims have detached from each manager. `recent` has those of its last claimed transaction, with their
+ * snapshots at the claim, and `deleted` is an identity map of the rows that this transaction has deleted. With em.begin(), a
+ * manager can run any number of transactions, so the `older` entities must not be kept alive.
+ * @typedef {{ transaction: object, recent: Map<any, object>, deleted: any, older: WeakRef<any>[] }} Detached
+ * @type {WeakMap<object, Detached>}
  */
 const detachedFrom = new WeakMap();
 /**
- * The copy of an entity that the last claimed transaction has loaded, and the copy's properties at the commit. MikroORM then
- * gives the copy's values to the request's entity, and forgets the copy. But the transaction may have returned it.
- * @type {WeakMap<object, { copy: any, values: Map<string, unknown> }>}
+ * The snapshot of each entity and collection before a flush first replaced it. It shows what the transaction has written.
+ * @type {WeakMap<object, any>}
  */
-const copyOf = new WeakMap();
+const firstSnapshotOf = new WeakMap();
 
-/** There is only one subscriber, because MikroORM cannot remove any, and ignores one that it already has. */
+/** All managers share this subscriber, because MikroORM cannot remove any, and ignores one that it already has. */
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any }} */ { em }) {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
-    for (const entity of entitiesOf(em)) if (copyOf.has(entity)) restoreDiscriminator(entity);
-  },
-  // Only now does the unit of work know which entities it saves.
-  onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
-    const changeSets = new Map(uow.getChangeSets().map((/** @type {any} */ changeSet) => [changeSet.entity, changeSet]));
-    for (const entity of entitiesOf(em).filter((entity) => copyOf.has(entity))) {
-      refuseChangedCopy(em, entity, changeSets);
-      if (!entity.__helper.__initialized) writeOnlyChanges(em, changeSets.get(entity));
+    for (const entity of entitiesOf(em)) {
+      if (!firstSnapshotOf.has(entity)) firstSnapshotOf.set(entity, entity.__helper.__originalEntityData ?? {});
+      for (const collection of changedCollections(entity).map((name) => entity[name]))
+        if (!firstSnapshotOf.has(collection)) firstSnapshotOf.set(collection, [...collection.getSnapshot() ?? []]);
     }
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
-  // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
   afterFlush(/** @type {{ em: any }} */ { em }) {
     refuseChanges(em, changesOf);
   },
-  afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
-    const requests = new Set();
-    for (const entity of detachedFrom.get(em)?.recent ?? []) {
-      const copy = em.getUnitOfWork(false).getIdentityMap().getByEntity(entity), request = entity.__helper.__em;
-      if (copy?.__helper.__em !== em || !request || request === em) continue;
-      const { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } = entity.__helper;
-      if (!isLoaded && snapshot) delete snapshot[meta.root.discriminatorColumn]; // With it, a reference always counts as changed.
-      copyOf.set(entity, { copy, values: valuesOf(copy) });
-      request.getEventManager().registerSubscriber(SUBSCRIBER);
-      requests.add(request);
+  // The flush of a deletion has already removed the row's object from the request's manager.
+  afterTransactionRollback(/** @type {{ em: any }} */ { em }) {
+    const detached = detachedFrom.get(em);
+    for (const entity of detached?.recent.keys() ?? []) {
+      const { __em: request, __managed: isManaged } = entity.__helper;
+      if (!isManaged || request === em || !detached?.deleted.getByEntity(entity)) continue;
+      const map = request.getUnitOfWork(false).getIdentityMap();
+      if (!map.getByEntity(entity)) map.store(entity);
     }
-    for (const request of requests) for (const entity of entitiesOf(em)) linkOneToOnes(request, entity);
+  },
+};
+
+/** Calls such as persist() and remove() do not unwrap a view (see turnIntoView), so a flush would handle its row twice. */
+const VIEW_UNWRAPPER = {
+  beforeFlush(/** @type {{ uow: any }} */ { uow }) {
+    const isView = (/** @type {any} */ entity) => entity.__helper.entity !== entity;
+    for (const view of uow.getIdentityMap().values().filter(isView)) uow.getIdentityMap().store(view.unwrap());
+    for (const [stack, add] of [[uow.getPersistStack(), uow.persist], [uow.getRemoveStack(), uow.remove]]) {
+      for (const view of [...stack].filter(isView)) {
+        stack.delete(view);
+        add.call(uow, view.unwrap(), undefined, { cascade: false });
+      }
+    }
   },
 };
 
 /**
- * The commit leaves the request's entities linked to copies. If a query then replaces a copy in a two-way one-to-one relation,
- * MikroORM regards that as a change, and clears the foreign key. So link the request's own objects.
- * @param {any} request @param {any} loaded An entity that the transaction has loaded.
+ * Makes the commit of em.transactional() call mergeInto(). MikroORM has no event for its merge, and does not tell a transaction
+ * which manager has begun it. But only the merge iterates over the identity map of getUnitOfWork(false), and it assigns that
+ * manager to each entity. So it gets a single placeholder, and merges nothing itself.
+ * @param {any} manager
  */
-function linkOneToOnes(request, loaded) {
-  const map = request.getUnitOfWork(false).getIdentityMap(), helper = map.getByEntity(loaded)?.__helper;
-  for (const { name, kind, ref } of helper?.__meta.bidirectionalRelations ?? []) {
-    const related = helper.__data[name]?.unwrap?.() ?? helper.__data[name];
-    const own = kind === "1:1" && related?.__helper && map.getByEntity(related);
-    if (own && own !== related) helper.__data[name] = ref ? own.__helper.toReference() : own;
+function replaceMerge(manager) {
+  const unit = manager.getUnitOfWork(false), { getUnitOfWork } = manager, { unsetIdentity } = unit;
+  const meta = { root: { class: FenceError } }, placeholder = {
+    __meta: meta,
+    __helper: {
+      __meta: meta, hasPrimaryKey: () => false, getSerializedPrimaryKey: () => "",
+      set __em(/** @type {any} */ request) {
+        request.getUnitOfWork(false).getIdentityMap().delete(placeholder);
+        manager.getUnitOfWork = getUnitOfWork;
+        mergeInto(request, manager);
+      },
+    },
+  };
+  const map = forwardTo(unit.getIdentityMap(), { [Symbol.iterator]: () => [placeholder].values() });
+  const merged = forwardTo(unit, { getIdentityMap: () => map });
+  manager.getUnitOfWork = (useContext = true) => (useContext ? getUnitOfWork.call(manager) : merged);
+  unit.unsetIdentity = (/** @type {any} */ entity) => { // This also sees the deletions of nested transactions.
+    if (manager.getTransactionContext()) detachedFrom.get(manager)?.deleted.store(entity);
+    unsetIdentity.call(unit, entity);
+  };
+}
+
+/** Gives the request the result of a claimed transaction, which has just been flushed. @param {any} request @param {any} manager */
+function mergeInto(request, manager) {
+  const { recent, deleted } = /** @type {Detached} */ (detachedFrom.get(manager));
+  const map = request.getUnitOfWork(false).getIdentityMap();
+  const earlier = [...recent.keys()].filter(({ __helper }) => __helper.__em === manager && __helper.__managed);
+  forgetDeleted(request, [...map.values(), ...recent.keys()], deleted);
+  // The oldest come first. A manager can be cleared more than once, so a row can have several copies.
+  const loaded = [...new Set([...earlier.filter(({ __helper }) => __helper.__managed), ...entitiesOf(manager)])];
+  for (const entity of loaded) if (!map.getByEntity(entity)) map.store(entity);
+  const ownOf = (/** @type {any} */ entity) => map.getByEntity(entity) ?? entity;
+  const unwritten = new Set(loaded.map(ownOf).filter((own) => recent.get(own) === own.__helper.__originalEntityData));
+
+  for (const entity of loaded) {
+    for (const relation of relationsOf(entity)) setTargets(entity, relation, targetsOf(entity, relation).map(ownOf));
+  }
+  for (const entity of loaded) {
+    const own = ownOf(entity);
+    if (own === entity) for (const relation of relationsOf(own)) updateOtherSide(own, relation, [], targetsOf(own, relation));
+    else mergeCopy(manager, own, entity, unwritten.has(own), ownOf);
+    own.__helper.__em = request;
+    map.store(own); // Its alternate keys may have changed.
+    manager.getUnitOfWork().getIdentityMap().store(own);
+  }
+  for (const entity of loaded) if (ownOf(entity) !== entity) turnIntoView(entity, ownOf(entity));
+  for (const entity of [...loaded, ...recent.keys()]) unlinkFormerOwners(entity.__helper.entity);
+  request.getEventManager().registerSubscriber(VIEW_UNWRAPPER);
+  if (request.getTransactionContext()) watchTransaction(request); // An outer transaction hands the views on to its own request.
+}
+
+/**
+ * Clears the inverse side of a one-to-one relation if its owner has another target by now. A query that found it outdated would
+ * clear the owner's foreign key.
+ * @param {any} entity
+ */
+function unlinkFormerOwners(entity) {
+  for (const relation of relationsOf(entity).filter(({ kind, mappedBy }) => kind === "1:1" && mappedBy)) {
+    const [owner] = targetsOf(entity, relation), name = relation.mappedBy;
+    if (owner && (owner[name] === null || targetsOf(owner, { name }).some((target) => target !== entity))) unlink(entity, relation, owner);
   }
 }
 
 /**
- * Leaves out collections, and two-way one-to-one relations, which MikroORM itself changes when it loads their other side.
- * @param {any} entity @returns {Map<string, unknown>}
+ * Removes the objects of deleted rows from all relations. MikroORM has done that only for the copies.
+ * @param {any} request @param {any[]} entities @param {any} deleted
  */
-function valuesOf(entity) {
-  const /** @type {{ name: string, kind: string }[]} */ properties = entity.__helper.__meta.hydrateProps;
-  const twoWay = new Set(entity.__helper.__meta.bidirectionalRelations);
-  const kept = properties.filter((property) => !entity[property.name]?.getItems && !(property.kind === "1:1" && twoWay.has(property)));
-  return new Map(kept.map(({ name }) => [name, entity[name]]));
+function forgetDeleted(request, entities, deleted) {
+  const isDeleted = (/** @type {any} */ entity) => deleted.getByEntity(entity), found = new Set(entities.filter(isDeleted));
+  for (const entity of entities.filter((entity) => !found.has(entity))) {
+    for (const relation of relationsOf(entity).filter(({ primary }) => !primary)) {
+      for (const target of targetsOf(entity, relation).filter(isDeleted)) {
+        found.add(target);
+        unlink(entity, relation, target);
+        const snapshot = entity.__helper.__originalEntityData;
+        if (snapshot && relation.owner && !isToMany(relation)) snapshot[relation.name] = null;
+      }
+    }
+  }
+  for (const entity of found) request.getUnitOfWork(false).unsetIdentity(entity);
 }
 
 /**
- * Refuses a flush that would ignore a change of the entity's copy. Saving both objects would let one overwrite the other.
- * An edit inside an object, such as a JSON value, is not lost, because the entity has the same object.
- * @param {any} manager @param {any} entity @param {Map<any, any>} changeSets
+ * Gives the request's object the values of its copy. If a concurrent task has saved or loaded that object since the claim, the
+ * copy may be the older one. The object then takes only what the transaction has written, and what it has not loaded itself.
+ * @param {any} manager @param {any} own @param {any} copy @param {boolean} isCopyNewer @param {(entity: any) => any} ownOf
  */
-function refuseChangedCopy(manager, entity, changeSets) {
-  const { copy, values } = /** @type {{ copy: any, values: Map<string, unknown> }} */ (copyOf.get(entity));
-  const isReached = manager.getUnitOfWork(false).getPersistStack().has(copy) || changeSets.has(copy);
-  const isAssigned = (/** @type {string} */ name) => !Object.is(copy[name], values.get(name)) && copy[name] !== entity[name];
-  const unsaved = !isReached && changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
-  const property = unsaved.find(isAssigned) ??
-    changedCollections(copy).find((name) => (copy[name].property.owner ? !isReached : isIgnored(copy[name], entity, changeSets)));
-  if (!property) return;
-  throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' would not ` +
-    "be saved: query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
+function mergeCopy(manager, own, copy, isCopyNewer, ownOf) {
+  const to = own.__helper, from = copy.__helper, meta = from.__meta, first = firstSnapshotOf.get(copy);
+  /** @type {(name: string) => string} */
+  const outermost = (name) => (meta.properties[name]?.embedded ? outermost(meta.properties[name].embedded[0]) : name);
+  const unflushed = changedProperties(manager, own), kept = new Set(unflushed.map(outermost));
+  const written = new Set(changedProperties(manager, copy, first).map(outermost));
+  if (written.size > 0) written.add(meta.versionProperty);
+  if (!(own instanceof meta.class) && copy instanceof own.constructor) Object.setPrototypeOf(own, meta.prototype);
+
+  for (const property of meta.hydrateProps) {
+    const { name } = property, isLoaded = copy[name] !== undefined || from.__loadedProperties.has(name);
+    if (isToMany(property)) {
+      if (copy[name]) mergeCollection(own, copy[name], isCopyNewer, ownOf);
+    } else if (!kept.has(name) && (written.has(name) || (isLoaded && (isCopyNewer || own[name] === undefined)))) {
+      if (property.inversedBy && !property.mapToPk) updateOtherSide(own, property, targetsOf(own, property), targetsOf(copy, property));
+      assign(own, property, copy[name]);
+    }
+  }
+  to.__initialized ||= from.__initialized;
+  for (const name of from.__loadedProperties) to.__loadedProperties.add(name);
+  const { populate, exclude, fields } = from.__serializationContext;
+  if (populate) to.setSerializationContext({ populate, exclude, fields: fields && [...fields] });
+
+  const snapshot = manager.getComparator().prepareEntity(own);
+  if (!to.__initialized) delete snapshot[meta.root.discriminatorColumn]; // With it, a reference always counts as changed.
+  for (const name of unflushed) snapshot[name] = to.__originalEntityData[name];
+  to.__originalEntityData = snapshot;
+}
+
+/** @param {any} own @param {any} copy The copy's collection. @param {boolean} isCopyNewer @param {(entity: any) => any} ownOf */
+function mergeCollection(own, copy, isCopyNewer, ownOf) {
+  const { property } = copy, items = copy.getItems(false);
+  const collection = own[property.name] ?? copy.constructor.create(own, property.name, undefined, false);
+  if (copy.isInitialized() && !collection.isDirty() && (isCopyNewer || !collection.isInitialized())) {
+    updateOtherSide(own, property, collection.getItems(false), items);
+    collection.hydrate([], false, copy.isPartial());
+    setTargets(own, property, items);
+    return;
+  }
+  const before = new Set(firstSnapshotOf.get(copy)?.map(ownOf) ?? items), after = new Set(items);
+  const removed = [...before.difference(after)], added = [...after.difference(before)];
+  for (const item of removed) unlink(own, property, item);
+  for (const item of added) link(own, property, item);
+  updateOtherSide(own, property, removed, added);
 }
 
 /**
- * Whether the flush ignores a change of an inverse collection, which is saved through its items.
- * @param {any} collection @param {any} entity The request's entity, whose copy has the collection. @param {Map<any, any>} changeSets
+ * Makes the other side of a relation agree with a change. A side with a foreign key is left alone: it has its own copy.
+ * @param {any} entity @param {any} relation @param {any[]} before @param {any[]} after
  */
-function isIgnored(collection, entity, changeSets) {
-  const { kind, mappedBy } = collection.property;
-  const items = new Set(collection.getItems(false)), before = new Set(collection.getSnapshot());
-  // MikroORM itself removes an item that a query links to the request's entity. A deleted item has no snapshot.
-  const isLeft = (/** @type {any} */ item) => item.__helper.__originalEntityData && (item[mappedBy]?.unwrap?.() ?? item[mappedBy]) !== entity;
-  return kind === "1:m" && [...items.difference(before), ...[...before.difference(items)].filter(isLeft)].some((item) => !changeSets.has(item));
-}
-
-/** Undoes what afterTransactionCommit() does to a reference, once that is loaded. @param {any} entity */
-function restoreDiscriminator({ __helper: { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } }) {
-  if (isLoaded && snapshot && meta.root.discriminatorColumn) snapshot[meta.root.discriminatorColumn] ??= meta.discriminatorValue;
+function updateOtherSide(entity, relation, before, after) {
+  const name = relation.kind === "m:n" ? relation.inversedBy ?? relation.mappedBy : relation.inversedBy;
+  const isKept = (/** @type {any} */ target) => target.__helper.__meta.properties[name] && !target[name]?.isPartial?.();
+  for (const target of new Set(before).difference(new Set(after)))
+    if (target.__helper.__meta.properties[name]) unlink(target, target.__helper.__meta.properties[name], entity);
+  for (const target of after.filter(isKept)) link(target, target.__helper.__meta.properties[name], entity);
 }
 
 /**
- * A commit fills an unloaded reference with its copy's values. MikroORM would write them all, although they may be outdated.
- * @param {any} manager @param {any} changeSet
+ * The application may still have the copy, because a transaction can return it. From now on, it reads and writes the request's
+ * object. MikroORM takes it for a Reference to that object, and so unwraps it in all relations and queries.
+ * @param {any} copy @param {any} own
  */
-function writeOnlyChanges(manager, changeSet) {
-  if (changeSet?.type !== "update") return;
-  const changed = changedProperties(manager, changeSet.entity);
-  if (changed.length === 0) return;
-  for (const name of Object.keys(changeSet.payload)) if (!changed.includes(name)) delete changeSet.payload[name];
+function turnIntoView(copy, own) {
+  for (const { name } of own.__helper.__meta.hydrateProps) {
+    if (copy[name]?.getItems) {
+      for (const key of Object.keys(copy[name])) delete copy[name][key];
+      Object.setPrototypeOf(copy[name], forwardTo(own[name]));
+    }
+    Object.defineProperty(copy, name, {
+      get: () => own[name], set: (value) => { own[name] = value; }, enumerable: Object.hasOwn(own, name), configurable: true,
+    });
+  }
+  if (copy.__helper.__reference) copy.__helper.__reference.entity = own;
+  Object.setPrototypeOf(copy, Object.getPrototypeOf(own));
+  Object.defineProperties(copy, {
+    __helper: { get: () => own.__helper }, // The commit of an outer transaction can turn `own` into a view too.
+    unwrap: { value: () => own.__helper.entity },
+    [Symbol.for("@mikro-orm/core/Reference")]: { value: true },
+  });
+}
+
+/** A plain Proxy would not do, because MikroORM's classes have private fields. @param {any} target @param {any} replaced */
+function forwardTo(target, replaced = {}) {
+  const isMethod = (/** @type {PropertyKey} */ key) => typeof target[key] === "function" && key !== "constructor";
+  return new Proxy(target, {
+    get: (_, key) => (Object.hasOwn(replaced, key) ? replaced[key] : isMethod(key) ? target[key].bind(target) : target[key]),
+  });
+}
+
+// The next four functions change one side of a relation. MikroORM neither propagates nor saves what they do to a collection.
+
+/** @param {any} entity @param {any} relation @param {any[]} targets */
+function setTargets(entity, relation, targets) {
+  const collection = isToMany(relation) && entity[relation.name];
+  if (collection) {
+    for (const item of collection.getItems(false)) collection.removeWithoutPropagation(item, false);
+    for (const item of targets) collection.addWithoutPropagation(item);
+    collection.takeSnapshot();
+  } else if (targets.length > 0) link(entity, relation, targets[0]);
+}
+
+/** @param {any} entity @param {any} relation @param {any} target */
+function link(entity, relation, target) {
+  const value = entity[relation.name];
+  if (!isToMany(relation)) {
+    assign(entity, relation, relation.ref ? Object.assign(target.__helper.toReference(), { property: relation }) : target);
+  } else if (value?.isInitialized() && !value.contains(target)) {
+    const isDirty = value.isDirty();
+    value.addWithoutPropagation(target);
+    value.getSnapshot()?.push(target);
+    value.setDirty(isDirty);
+  }
+}
+
+/** @param {any} entity @param {any} relation @param {any} target */
+function unlink(entity, relation, target) {
+  const value = entity[relation.name];
+  if (!isToMany(relation)) {
+    if (targetsOf(entity, relation)[0] === target) assign(entity, relation, null);
+  } else if (value) {
+    const isDirty = value.isDirty(), snapshot = value.getSnapshot();
+    value.removeWithoutPropagation(target);
+    if (snapshot?.includes(target)) snapshot.splice(snapshot.indexOf(target), 1);
+    value.setDirty(isDirty);
+  }
+}
+
+/** @param {any} entity @param {any} property @param {unknown} value */
+function assign(entity, { name, inversedBy, mappedBy, mapToPk }, value) {
+  if (mapToPk || !(inversedBy || mappedBy)) {
+    entity[name] = value;
+  } else {
+    if (!Object.hasOwn(entity, name)) entity[name] = undefined; // The prototype's setter defines the getter.
+    entity.__helper.__data[name] = value;
+  }
+}
+
+/** @param {any} entity @returns {any[]} */
+function relationsOf(entity) {
+  return entity.__helper.__meta.relations.filter((/** @type {any} */ { mapToPk, embedded }) => !mapToPk && !embedded);
+}
+
+/** @param {any} entity @param {{ name: string }} relation @returns {any[]} */
+function targetsOf(entity, { name }) {
+  const value = entity[name];
+  return value?.getItems?.(false) ?? (value?.__helper ? [value.__helper.entity] : []);
+}
+
+/** @param {{ kind: string }} property */
+function isToMany({ kind }) {
+  return kind === "1:m" || kind === "m:n";
 }
 
 /**
@@ -152,21 +339,32 @@ function hasUnflushedChanges(manager) {
     entity.__helper.__originalEntityData = snapshots.get(entity);
     unit.getPersistStack().add(entity);
   }
-  return unit.getChangeSets().length > 0 || unit.getCollectionUpdates().length > 0;
+  // MikroORM reports the discriminator as changed once a query has loaded a reference to a subclass.
+  const isChange = (/** @type {any} */ { type, payload, meta }) =>
+    type !== "update" || Object.keys(payload).join() !== meta.root.discriminatorColumn;
+  return unit.getChangeSets().some(isChange) || unit.getCollectionUpdates().length > 0;
 }
 
 /** Clears the manager, and makes its flushes refuse changes of the entities that it had. @param {any} given */
 function detachEntities(given) {
-  const manager = given.getContext(false), transaction = manager.getTransactionContext();
-  let detached = detachedFrom.get(manager);
-  if (!detached || detached.transaction !== transaction)
-    detached = { transaction, recent: [], older: detachedEntitiesOf(manager).map((entity) => new WeakRef(entity)) };
+  const manager = given.getContext(false), { recent } = watchTransaction(manager);
   // hasUnflushedChanges() has filled the persist stack, which also has the entities that only a cascade reaches.
-  const entities = [...entitiesOf(manager), ...manager.getUnitOfWork().getPersistStack(), ...copiesIn(manager)];
-  detached.recent = [...new Set([...detached.recent, ...entities])];
+  for (const entity of [...entitiesOf(manager), ...manager.getUnitOfWork().getPersistStack()])
+    recent.set(entity, entity.__helper.__originalEntityData);
+  manager.clear();
+}
+
+/** Hooks into the flushes and the end of the manager's transaction. @param {any} manager @returns {Detached} */
+function watchTransaction(manager) {
+  const transaction = manager.getTransactionContext(), last = detachedFrom.get(manager);
+  if (last && last.transaction === transaction) return last;
+  if (!last) replaceMerge(manager);
+  const older = detachedEntitiesOf(manager).map((entity) => new WeakRef(entity));
+  const deleted = new (manager.getUnitOfWork().getIdentityMap().constructor)(manager.getPlatform().getDefaultSchemaName());
+  const detached = { transaction, recent: new Map(), deleted, older };
   detachedFrom.set(manager, detached);
   manager.getEventManager().registerSubscriber(SUBSCRIBER);
-  manager.clear();
+  return detached;
 }
 
 /** @param {any} manager @param {(manager: any, entity: any) => string[]} findChanges */
@@ -192,11 +390,9 @@ function refuseChanges(manager, findChanges) {
 function withRelated(entities, manager) {
   const found = new Set(entities);
   for (const owner of found) {
-    const { __em: request, __meta: meta } = owner.__helper;
-    for (const { name } of request === manager ? [] : meta.relations) {
-      const related = owner[name]?.getItems?.(false) ?? [owner[name]?.unwrap?.() ?? owner[name]];
-      for (const entity of related) if (request && entity?.__helper?.__em === request) found.add(entity);
-    }
+    const request = owner.__helper.__em;
+    for (const relation of !request || request === manager ? [] : relationsOf(owner))
+      for (const entity of targetsOf(owner, relation)) if (entity.__helper.__em === request) found.add(entity);
   }
   return [...found];
 }
@@ -240,10 +436,10 @@ function nameOf({ __helper: helper }) {
 /**
  * Compares the entity with MikroORM's own snapshot, which it matched at the claim. A snapshot of ours would also show
  * what a concurrent transaction of the request has committed.
- * @param {any} manager @param {any} entity @returns {string[]}
+ * @param {any} manager @param {any} entity @param {object} snapshot @returns {string[]}
  */
-function changedProperties(manager, entity) {
-  const { __meta: meta, __originalEntityData: snapshot } = entity.__helper, comparator = manager.getComparator();
+function changedProperties(manager, entity, snapshot = entity.__helper.__originalEntityData) {
+  const meta = entity.__helper.__meta, comparator = manager.getComparator();
   if (!snapshot || meta.readonly) return []; // A deleted entity has no snapshot.
   // The snapshot of an unloaded reference lacks the discriminator, and may have its key in another form.
   return Object.keys(comparator.diffEntities(meta.class, snapshot, comparator.prepareEntity(entity)))
@@ -268,14 +464,9 @@ function entitiesOf(manager) {
 }
 
 /** @param {any} manager */
-function copiesIn(manager) {
-  return entitiesOf(manager).flatMap((entity) => copyOf.get(entity)?.copy ?? []);
-}
-
-/** @param {any} manager */
 function detachedEntitiesOf(manager) {
-  const { recent = [], older = [] } = detachedFrom.get(manager) ?? {};
-  return [...recent, ...older.flatMap((reference) => reference.deref() ?? [])];
+  const { recent = new Map(), older = [] } = detachedFrom.get(manager) ?? {};
+  return [...recent.keys(), ...older.flatMap((reference) => reference.deref() ?? [])];
 }
 
 module.exports = { detachEntities, transactionOf };

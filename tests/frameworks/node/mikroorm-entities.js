@@ -3,7 +3,7 @@
 const assert = require("node:assert/strict");
 const { after, before, beforeEach, describe, test } = require("node:test");
 const { setImmediate } = require("node:timers/promises");
-const { EntitySchema, MikroORM, RequestContext } = require("@mikro-orm/postgresql");
+const { EntitySchema, MikroORM, RequestContext, ref, serialize, wrap } = require("@mikro-orm/postgresql");
 const { claim } = require("fencelock");
 
 const LOCK = { name: "purchase/1", token: 7 };
@@ -81,7 +81,6 @@ const everything = () => stored(`SELECT state, details::text, terms, account_id,
 const refusalOf = (property) => ({
   name: "FenceError", reason: "DETACHED_ENTITY", message: new RegExp(`'${property}'.*load the entity again after the claim`),
 });
-const refusalOfCopy = (property) => ({ reason: "DETACHED_ENTITY", message: new RegExp(`copy.*'${property}'.*query the entity again`) });
 const ROLLED_BACK = { reason: "DETACHED_ENTITY", message: /rolled back.*correct that transaction/ };
 
 for (const [property, change] of Object.entries(CHANGES)) {
@@ -134,13 +133,12 @@ for (const [name, change, lines] of [
   });
 
   for (const changed of ["earlier entity", "returned copy"]) {
-    program(`the ${name} the ${changed}'s collection after the transaction is saved or refused`, async (request) => {
+    program(`the ${name} the ${changed}'s collection after the transaction is saved`, async (request) => {
       const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
       const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
-      const isRefused = changed === "returned copy" && name === "removal from"; // MikroORM tells the copy's ended manager.
       change(changed === "returned copy" ? copy : purchase, request);
-      await (isRefused ? assert.rejects(request.flush(), refusalOfCopy("lines")) : request.flush());
-      assert.deepEqual(await storedLines(), isRefused ? ["1", "2"] : lines);
+      await request.flush();
+      assert.deepEqual(await storedLines(), lines);
     });
   }
 }
@@ -230,17 +228,93 @@ program("a second claim still refuses a change from before the first, even if th
   }), ROLLED_BACK);
 });
 
-// Above, a cascade reaches the copy through the lines that the request has loaded. Here, the request has only the purchase.
 for (const property of ["state", "account", "tags"]) {
-  program(`a change of a returned copy's ${property} that nothing would save is refused`, async (request) => {
+  program(`a change of a returned copy's ${property} is saved if the request has loaded only the purchase`, async (request) => {
     await request.findOneOrFail(Purchase, 1);
     const earlier = await everything();
     const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["tags"] }));
     CHANGES[property](copy, request);
-    await assert.rejects(request.flush(), refusalOfCopy(property));
-    assert.deepEqual(await everything(), earlier);
+    await request.flush();
+    assert.notDeepEqual(await everything(), earlier);
   });
 }
+
+const USES = {
+  "JSON.stringify()": (em, purchase) => JSON.stringify(purchase),
+  "serialize()": (em, purchase) => serialize(purchase, { populate: ["lines"] }),
+  "a spread": (em, purchase) => Object.keys({ ...purchase }).sort(),
+  "assign()": (em, purchase) => em.assign(purchase, { state: "paid", tags: [2] }).state,
+  "assign() of another entity": (em, purchase) => em.assign(purchase.lines[0], { purchase, cents: 1 }).cents,
+  "an assignment": (em, purchase) => JSON.stringify(Object.assign(em.create(Line, { id: 3, cents: 1 }, { partial: true }), { purchase })),
+  "a condition": async (em, purchase) => [await em.count(Line, { purchase }), await em.count(Line, { purchase: { $in: [purchase] } })],
+  "a query builder": (em, purchase) => em.createQueryBuilder(Line).where({ purchase }).getCount(),
+  "nativeUpdate()": (em, purchase) => em.nativeUpdate(Line, { id: 1 }, { purchase, cents: 1 }),
+  "insert()": (em, purchase) => em.insert(Line, { id: 3, cents: 1, purchase }),
+  "upsert() of another entity": async (em, purchase) => (await em.upsert(Line, { id: 3, cents: 1, purchase })).cents,
+  "upsert()": async (em, purchase) => (await em.upsert(Object.assign(purchase, { state: "paid" }))).state,
+  "merge()": (em, purchase) => em.fork().merge(purchase).state,
+  "populate()": async (em, purchase) => (await em.populate(purchase, ["terms", "tags"])).terms,
+  "refresh()": async (em, purchase) => (await em.refresh(Object.assign(purchase, { state: "paid" }))).state,
+  "remove()": (em, purchase) => void em.remove(purchase),
+  "ref()": async (em, purchase) => [(await ref(purchase).load()).state, (await purchase.payer.load()).balance],
+  "wrap()": (em, purchase) => wrap(purchase).toObject(),
+};
+for (const [name, use] of Object.entries(USES)) {
+  test(`a returned copy works in ${name} as it does without the claim`, async () => {
+    const outcomes = [];
+    for (const claims of [false, true]) {
+      const request = orm.em.fork();
+      await rival(ROWS);
+      await request.findOneOrFail(Purchase, 1);
+      const copy = await request.transactional(async (em) => {
+        if (claims) await claim(em, LOCK);
+        return em.findOneOrFail(Purchase, 1, { populate: ["lines"], orderBy: { lines: { id: "asc" } } });
+      });
+      outcomes.push([await use(request, copy), await request.flush(), await everything()]);
+    }
+    assert.deepEqual(outcomes[1], outcomes[0]);
+  });
+}
+
+program("a change of a returned collection is saved", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  const { tags } = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["tags"] }));
+  tags.add(request.getReference(Tag, 2));
+  await request.flush();
+  assert.deepEqual([tags[1].id, tags.length, idsOf(purchase.tags)], [2, 2, [1, 2]]);
+  assert.deepEqual(await stored("SELECT count(*) FROM purchase_tags"), ["2"]);
+});
+
+program("a change of an entity is saved after its deletion was rolled back", async (request) => {
+  const account = await request.findOneOrFail(Account, 2n);
+  await assert.rejects(claimed(request, async (em) => {
+    await em.remove(await em.findOneOrFail(Account, 2n)).flush();
+    throw new Error("a deadlock");
+  }), /a deadlock/);
+  account.balance = 1;
+  await request.flush();
+  assert.deepEqual(await stored("SELECT balance FROM account WHERE id = 2"), ["1"]);
+});
+
+program("the request keeps the work of two concurrent transactions on one row", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  const loaded = Promise.withResolvers(), resumed = Promise.withResolvers();
+  const slow = request.transactional(async (em) => {
+    await claim(em, { name: "note/1", token: 7 });
+    const copy = await em.findOneOrFail(Purchase, 1, EVERYTHING).finally(loaded.resolve);
+    await resumed.promise;
+    copy.note = "sent";
+    copy.tags.remove(copy.tags[0]);
+  });
+  await loaded.promise;
+  await claimed(request, async (em) => {
+    const copy = await em.findOneOrFail(Purchase, 1, EVERYTHING);
+    copy.state = "paid";
+    copy.tags.add(em.getReference(Tag, 2));
+  }).finally(resumed.resolve);
+  await slow;
+  assert.deepEqual([purchase.state, purchase.note, idsOf(purchase.tags)], ["paid", "sent", [2]]);
+});
 
 program("an edit of a JSON value after the commit is saved once, and the copy does not overwrite it", async (request) => {
   const purchase = await request.findOneOrFail(Purchase, 1);
@@ -259,6 +333,18 @@ program("reading a row again after the commit keeps its one-to-one relation", as
   request.create(Tag, { id: 3 });
   await request.flush();
   assert.deepEqual(await stored("SELECT parcel_id, (SELECT count(*) FROM parcel) FROM orders"), ["1 1"]);
+});
+
+program("the request no longer links a one-to-one target that the transaction has replaced", async (request) => {
+  await rival("TRUNCATE orders, parcel; INSERT INTO parcel VALUES (1); INSERT INTO orders VALUES (1, 1)");
+  const parcel = await request.findOneOrFail(Parcel, 1, { populate: ["order"] }), { order } = parcel;
+  await claimed(request, async (em) => {
+    (await em.findOneOrFail(Order, 1, { populate: ["parcel"] })).parcel = em.create(Parcel, { id: 2 });
+  });
+  assert.deepEqual([parcel.order, order.parcel.id], [null, 2]);
+  await request.findAll(Parcel, { populate: ["order"] });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT parcel_id, (SELECT sum(id) FROM parcel) FROM orders"), ["2 2"]);
 });
 
 program("reading a collection again after the commit is no change of the copy", async (request) => {
@@ -293,12 +379,21 @@ for (const [name, save] of Object.entries({
   });
 }
 
-program("an outer transaction refuses a change of a copy that a savepoint has returned", async (request) => {
+program("an outer transaction saves a change of a copy that a savepoint has returned", async (request) => {
   await request.findOneOrFail(Purchase, 1);
   await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
-  await assert.rejects(request.transactional(async (outer) => {
+  await request.transactional(async (outer) => {
     (await claimed(outer, (em) => em.findOneOrFail(Purchase, 1))).state = "paid";
-  }), refusalOfCopy("state"));
+  });
+  assert.deepEqual(await stored("SELECT state FROM purchase"), ["paid"]);
+});
+
+program("the request removes a copy that a savepoint has returned", async (request) => {
+  const manager = request.fork({ freshEventManager: true }), purchase = await manager.findOneOrFail(Purchase, 1, EVERYTHING);
+  const copy = await manager.transactional((outer) => claimed(outer, (em) => em.findOneOrFail(Line, 1)));
+  await manager.remove(copy).flush();
+  await manager.flush();
+  assert.deepEqual([idsOf(purchase.lines), await stored("SELECT id FROM line")], [[2], ["2"]]);
 });
 
 program("an outer transaction does not save a change that a savepoint has refused", async (request) => {
