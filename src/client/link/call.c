@@ -100,9 +100,12 @@ static bool retry(struct fl_client_call *call, bool was_sent)
         failure.error = &temporary;
         failure.was_sent = false; /* a refused call has had no effect */
     }
-    /* A reconnect or a new secret repeats all watches at once, which may exceed the team's rate. */
-    if (call->has_streamed && strcmp(call->last_error.reason, "RATE_LIMITED") == 0)
+    /* A reconnect or a new secret repeats all watches at once, which may exceed the team's rate.
+     * The cluster has answered, so the time without a connection begins anew. */
+    if (call->has_streamed && strcmp(call->last_error.reason, "RATE_LIMITED") == 0) {
         failure.error = &temporary;
+        call->route.give_up_ms = 0;
+    }
     return fl_routing_retry(&call->service->routing, &call->route, &failure);
 }
 

@@ -110,10 +110,10 @@ def a_client_without_a_session_takes_only_its_own_teams_secret(s):
 
 @scenario
 def watches_that_exceed_the_rate_of_queries_together_survive_a_new_secret(s):
-    client, _, file, old = client_with_file(s)
-    watches = [caught_up_watch(s, client) for _ in range(30)]
+    client, _, file, old = client_with_file(s, timeout=5000)
+    watches = [caught_up_watch(s, client) for _ in range(50)]
     new = s.service.add_secret("by-file")
-    s.service.operator("team", "limit", "by-file", "queries=10")  # a burst of 20
+    s.service.operator("team", "limit", "by-file", "queries=5")  # after a burst of 10, the others need 8 s
     replace_file(file, new)
     await_takeover(s, old, new)
     s.acquire(s.client()).ok()

@@ -128,10 +128,11 @@ func (f *feed) follow(ctx context.Context) error {
 }
 
 // awaitResume is awaitRetry for a watch. A reconnect or a new secret repeats all watches at once, which may exceed the
-// team's rate.
+// team's rate. The cluster has then answered, so the time without a connection begins anew.
 func (f *feed) awaitResume(ctx context.Context, err error) bool {
 	if f.hasEvents && fault.Of(err).Reason == fault.RateLimited {
-		return f.timeLeft() > 0 && clock.Sleep(ctx, min(retryBackoff.Pause(0), f.timeLeft()), nil)
+		f.giveUp = clock.Now() + f.Timeout
+		return clock.Sleep(ctx, min(retryBackoff.Pause(0), f.Timeout/2), nil)
 	}
 	return f.awaitRetry(ctx, f.cluster, err)
 }
