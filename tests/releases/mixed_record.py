@@ -1,4 +1,5 @@
 """The record of holds during an upgrade from 0.13.0, a roll-back, and the second upgrade."""
+import json
 import tempfile
 import unittest
 
@@ -36,7 +37,7 @@ class MixedRecord(unittest.TestCase):
         stub = self.stub(gateway)
         token = stub.Acquire(name=name, lease_ms=600000, client="worker").token
         stub.ForceRelease(name=name, token=token, reason="stuck")
-        stored.await_saved_loss(self.bed, name)
+        stored.await_saved_loss(self.bed, name, [self.bed.leader()])  # a follower that has just started records later
 
     def losses(self, gateway: int) -> list[str]:
         def look() -> object:
@@ -68,6 +69,8 @@ class MixedRecord(unittest.TestCase):
         self.switch(DAEMON, 1, 2, 3)
         self.assertEqual(self.losses(1), ["rolled-back", "upgraded", "new-gateway", "old-gateway", "before"])
         self.assertTrue(self.stub(1).ListLosses().is_complete_from_start)
+        self.assertRegex(self.history(1, "before"), r"lost: ")
+        self.assertEqual(json.loads(self.history(1, "before", "--json"))["holds"][0]["mode"], "")
         record = self.stub(1).ListRecord(name="upgraded")
         self.assertEqual([(event.outcome, event.address) for event in record.events],
                          [("lost", "127.0.0.1"), ("leased", "127.0.0.1")])

@@ -172,13 +172,13 @@ def show_document(bed, tool=rig.TOOL):
     return run(tool, "access", "show", env=bed.environment(), check=True).stdout
 
 
-def await_saved_loss(bed, name):
-    """Nodes write the file in the background, so a kill could lose the line."""
+def await_saved_loss(bed, name, nodes=None):
+    """Nodes write the file in the background, so a kill could lose the line. `nodes`: by default, all that run."""
     def has_saved(i):
         files = [pathlib.Path(data(bed, i), file) for file in ("record", "lost-locks")]  # the second until 0.13.0
         return any(file.exists() and name.encode() in file.read_bytes() for file in files)
 
-    rig.wait_for(lambda: all(map(has_saved, bed.alive())), f"the saved loss of {name}")
+    rig.wait_for(lambda: all(map(has_saved, nodes or bed.alive())), f"the saved loss of {name}")
 
 
 def waiting_lease(part, client):

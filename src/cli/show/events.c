@@ -151,7 +151,9 @@ static json_t *outcome_cell(const json_t *event)
     char time[32];
 
     cli_format_duration((uint64_t)cli_number_of(event, "duration_ms"), time);
-    if (outcome[0] == '\0')
+    /* Nodes of 0.13.0 have not recorded how long a lost lock was held. */
+    if (outcome[0] == '\0' ||
+        (strcmp(outcome, "lost") == 0 && cli_number_of(event, "duration_ms") == 0))
         return json_sprintf("lost: %s", cause);
     if (strcmp(outcome, "lost") == 0)
         return json_sprintf("lost after %s%s: %s", at_least, time, cause);
@@ -163,6 +165,8 @@ static json_t *outcome_cell(const json_t *event)
         return json_sprintf("waited %s: %s", time, cause);
     if (text_at(event, "holder")[0] != '\0')
         return json_sprintf("refused: held by %s", text_at(event, "holder"));
+    if (strcmp(outcome, "refused") == 0 && cli_number_of(event, "token") != 0)
+        return json_string("refused: held by a client without a name");
     return json_string(outcome);
 }
 

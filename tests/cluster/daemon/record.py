@@ -71,6 +71,12 @@ class Incidents(unittest.TestCase):
         self.assertEqual(response.status, 200, body)
         return json.loads(body)
 
+    def test_a_refusal_shows_a_holder_that_has_no_name(self) -> None:
+        pay = self.stub("pay")
+        self.assertEqual([pay.Acquire(name="pay/nightly", lease_ms=600000).granted for _ in range(2)], [True, False])
+        wait_for(lambda: "refused" in self.history("pay", "pay/nightly"), "the refusal")
+        self.assertIn("refused: held by a client without a name", self.history("pay", "pay/nightly"))
+
     def test_a_job_that_did_not_run_shows_who_held_its_lock(self) -> None:
         pay = self.stub("pay")
         first, second = (pay.create_session(ttl_ms=600000, client=client) for client in ("host-a/7", "host-b/9"))
