@@ -7,6 +7,7 @@
 // - Until the commit, MikroORM would ignore a change of an earlier entity. Each flush fails if it finds such a change.
 // - At the commit, MikroORM would join both sets of objects, and leave two for one row. mergeInto() replaces that step. The
 //   request keeps one object for each row, all relations lead to those objects, and a copy becomes a view of its row's object.
+const { isDeepStrictEqual } = require("node:util");
 const { FenceError } = require("./fence-stores");
 
 /**
@@ -22,6 +23,13 @@ const detachedFrom = new WeakMap();
  * @type {WeakMap<object, any>}
  */
 const firstSnapshotOf = new WeakMap();
+/**
+ * For each of the request's entities, the functions that pass on what the methods of its views have written to private fields.
+ * @type {WeakMap<object, (() => void)[]>}
+ */
+const privateWritesTo = new WeakMap();
+/** What an application may call on a view that assign() has put into a relation with `ref: true`. */
+const REFERENCE_MEMBERS = ["$", "get", "getEntity", "getProperty", "isInitialized", "load", "loadOrFail", "loadProperty"];
 
 /** All managers share this subscriber, because MikroORM cannot remove any, and ignores one that it already has. */
 const SUBSCRIBER = {
@@ -31,7 +39,7 @@ const SUBSCRIBER = {
     for (const entity of entitiesOf(em)) {
       if (!firstSnapshotOf.has(entity)) firstSnapshotOf.set(entity, entity.__helper.__originalEntityData ?? {});
       for (const collection of changedCollections(entity).map((name) => entity[name]))
-        if (!firstSnapshotOf.has(collection)) firstSnapshotOf.set(collection, [...collection.getSnapshot() ?? []]);
+        if (!firstSnapshotOf.has(collection)) firstSnapshotOf.set(collection, collection.getSnapshot()?.slice());
     }
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
@@ -55,6 +63,7 @@ const VIEW_UNWRAPPER = {
   beforeFlush(/** @type {{ uow: any }} */ { uow }) {
     const isView = (/** @type {any} */ entity) => entity.__helper.entity !== entity;
     for (const view of uow.getIdentityMap().values().filter(isView)) uow.getIdentityMap().store(view.unwrap());
+    for (const entity of uow.getIdentityMap().values()) passOnPrivateWrites(entity);
     for (const [stack, add] of [[uow.getPersistStack(), uow.persist], [uow.getRemoveStack(), uow.remove]]) {
       for (const view of [...stack].filter(isView)) {
         stack.delete(view);
@@ -113,7 +122,6 @@ function mergeInto(request, manager) {
     else mergeCopy(manager, own, entity, unwritten.has(own), ownOf);
     own.__helper.__em = request;
     map.store(own); // Its alternate keys may have changed.
-    manager.getUnitOfWork().getIdentityMap().store(own);
   }
   for (const entity of loaded) if (ownOf(entity) !== entity) turnIntoView(entity, ownOf(entity));
   for (const entity of [...loaded, ...recent.keys()]) unlinkFormerOwners(entity.__helper.entity);
@@ -169,7 +177,7 @@ function mergeCopy(manager, own, copy, isCopyNewer, ownOf) {
   for (const property of meta.hydrateProps) {
     const { name } = property, isLoaded = copy[name] !== undefined || from.__loadedProperties.has(name);
     if (isToMany(property)) {
-      if (copy[name]) mergeCollection(own, copy[name], isCopyNewer, ownOf);
+      if (copy[name]) mergeCollection(own, copy[name], ownOf);
     } else if (!kept.has(name) && (written.has(name) || (isLoaded && (isCopyNewer || own[name] === undefined)))) {
       if (property.inversedBy && !property.mapToPk) updateOtherSide(own, property, targetsOf(own, property), targetsOf(copy, property));
       assign(own, property, copy[name]);
@@ -186,17 +194,22 @@ function mergeCopy(manager, own, copy, isCopyNewer, ownOf) {
   to.__originalEntityData = snapshot;
 }
 
-/** @param {any} own @param {any} copy The copy's collection. @param {boolean} isCopyNewer @param {(entity: any) => any} ownOf */
-function mergeCollection(own, copy, isCopyNewer, ownOf) {
+/**
+ * A collection that the request has loaded takes only the transaction's changes, because each may have its own filter and order.
+ * @param {any} own @param {any} copy The copy's collection. @param {(entity: any) => any} ownOf
+ */
+function mergeCollection(own, copy, ownOf) {
   const { property } = copy, items = copy.getItems(false);
   const collection = own[property.name] ?? copy.constructor.create(own, property.name, undefined, false);
-  if (copy.isInitialized() && !collection.isDirty() && (isCopyNewer || !collection.isInitialized())) {
+  if (copy.isInitialized() && !collection.isDirty() && !collection.isInitialized()) {
     updateOtherSide(own, property, collection.getItems(false), items);
     collection.hydrate([], false, copy.isPartial());
     setTargets(own, property, items);
     return;
   }
-  const before = new Set(firstSnapshotOf.get(copy)?.map(ownOf) ?? items), after = new Set(items);
+  // set() on an unloaded collection leaves no snapshot, and replaces all items.
+  const first = firstSnapshotOf.has(copy) ? firstSnapshotOf.get(copy) ?? collection.getItems(false) : items;
+  const before = new Set(first.map(ownOf)), after = new Set(items);
   const removed = [...before.difference(after)], added = [...after.difference(before)];
   for (const item of removed) unlink(own, property, item);
   for (const item of added) link(own, property, item);
@@ -221,22 +234,49 @@ function updateOtherSide(entity, relation, before, after) {
  * @param {any} copy @param {any} own
  */
 function turnIntoView(copy, own) {
+  watchPrivateFields(copy, own);
   for (const { name } of own.__helper.__meta.hydrateProps) {
     if (copy[name]?.getItems) {
       for (const key of Object.keys(copy[name])) delete copy[name][key];
       Object.setPrototypeOf(copy[name], forwardTo(own[name]));
     }
     Object.defineProperty(copy, name, {
-      get: () => own[name], set: (value) => { own[name] = value; }, enumerable: Object.hasOwn(own, name), configurable: true,
+      get: () => passOnPrivateWrites(own)[name], set: (value) => { passOnPrivateWrites(own)[name] = value; },
+      enumerable: Object.hasOwn(own, name), configurable: true,
     });
   }
   if (copy.__helper.__reference) copy.__helper.__reference.entity = own;
   Object.setPrototypeOf(copy, Object.getPrototypeOf(own));
   Object.defineProperties(copy, {
-    __helper: { get: () => own.__helper }, // The commit of an outer transaction can turn `own` into a view too.
+    // The commit of an outer transaction can turn `own` into a view too.
+    __helper: { get: () => passOnPrivateWrites(own).__helper },
     unwrap: { value: () => own.__helper.entity },
     [Symbol.for("@mikro-orm/core/Reference")]: { value: true },
   });
+  for (const name of REFERENCE_MEMBERS.filter((name) => !(name in copy))) {
+    const set = (/** @type {unknown} */ value) => Object.defineProperty(copy, name, { value, writable: true, enumerable: true });
+    Object.defineProperty(copy, name, { get: () => forwardTo(own.__helper.toReference())[name], set, configurable: true });
+  }
+}
+
+/** A method of a view can write the field behind an accessor, which no view can forward. @param {any} copy @param {any} own */
+function watchPrivateFields(copy, own) {
+  const prototype = Object.getPrototypeOf(copy);
+  for (const { name, accessor } of copy.__helper.__meta.hydrateProps) {
+    if (accessor !== name) continue;
+    let last = Reflect.get(prototype, name, copy);
+    privateWritesTo.getOrInsert(own, []).push(() => {
+      const value = Reflect.get(prototype, name, copy), isWritten = !isDeepStrictEqual(value, last);
+      last = value;
+      if (isWritten) own[name] = value;
+    });
+  }
+}
+
+/** Returns the entity. @param {any} entity */
+function passOnPrivateWrites(entity) {
+  for (const passOn of privateWritesTo.get(entity) ?? []) passOn();
+  return entity;
 }
 
 /** A plain Proxy would not do, because MikroORM's classes have private fields. @param {any} target @param {any} replaced */

@@ -20,6 +20,13 @@ const Order = new EntitySchema({
   properties: { id, parcel: { kind: "1:1", entity: () => Parcel, owner: true, inversedBy: "order", nullable: true, orphanRemoval: true } },
 });
 const Parcel = new EntitySchema({ name: "Parcel", properties: { id, order: { kind: "1:1", entity: () => Order, mappedBy: "parcel" } } });
+class Ticket {
+  #state;
+  get state() { return this.#state; }
+  set state(state) { this.#state = state; }
+  close() { this.#state = "closed"; }
+}
+const Tickets = new EntitySchema({ class: Ticket, forceConstructor: true, properties: { id, state: { ...text, accessor: true } } });
 const Line = new EntitySchema({
   name: "Line", properties: { id, cents: number, purchase: { kind: "m:1", entity: () => Purchase } },
 });
@@ -51,7 +58,7 @@ const claimed = (request, work) => request.transactional(async (em) => {
 
 before(async () => {
   orm = await MikroORM.init({
-    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase],
+    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase, Tickets],
     debug: ["query"], logger: (line) => queries.push(line),
   });
   await rival(await orm.schema.getCreateSchemaSQL());
@@ -540,3 +547,46 @@ for (const flushes of [false, true]) {
     assert.deepEqual(await state(), ["open paid 2 90 5 2"]);
   });
 }
+
+program("a collection that the request has filtered keeps its items", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["lines"], populateWhere: { lines: { cents: 20 } } });
+  await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["lines"] }));
+  assert.deepEqual(idsOf(purchase.lines), [2]);
+});
+
+program("a filter of the transaction takes no item from the request's collection", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["lines"], populateWhere: { lines: { cents: 20 } } }));
+  assert.deepEqual(idsOf(purchase.lines), [1, 2]);
+});
+
+program("the request sees that the transaction has replaced a collection without loading it", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["tags"] });
+  await claimed(request, async (em) => (await em.findOneOrFail(Purchase, 1)).tags.set([em.getReference(Tag, 2)]));
+  assert.deepEqual(idsOf(purchase.tags), [2]);
+});
+
+program("the events of a copy can be published after the commit", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  const transaction = await claimed(request, async (em) => {
+    Object.assign(await em.findOneOrFail(Purchase, 1), { state: "paid", events: ["paid"] });
+    return em;
+  });
+  assert.deepEqual(transaction.getUnitOfWork().getIdentityMap().values().flatMap(({ events = [] }) => events), ["paid"]);
+});
+
+program("a returned copy can be assigned to a relation with a Ref", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1), account = await request.findOneOrFail(Account, 2n);
+  wrap(purchase).assign({ payer: await claimed(request, (em) => em.findOneOrFail(Account, 2n)) });
+  await request.flush();
+  assert.equal(await purchase.payer.load(), account);
+  assert.deepEqual(await stored("SELECT payer_id FROM purchase"), ["2"]);
+});
+
+program("a method of a returned copy can change a private field", async (request) => {
+  await rival("TRUNCATE ticket; INSERT INTO ticket VALUES (1, 'open')");
+  await request.findOneOrFail(Ticket, 1);
+  (await claimed(request, (em) => em.findOneOrFail(Ticket, 1))).close();
+  await request.flush();
+  assert.deepEqual(await stored("SELECT state FROM ticket"), ["closed"]);
+});
