@@ -245,6 +245,19 @@ static void make_room(struct fl_record_tree *tree)
     }
 }
 
+/* Makes room among the losses of the identity that `path` leads to, if it leads to losses. */
+static void limit_losses(struct fl_record_tree *tree, const struct fl_record_path *path)
+{
+    Branch *identity;
+
+    if (path->n < IDENTITY || path->keys[0] != KEY_LOSSES)
+        return;
+    identity = find_child(tree, find_child(tree, &tree->root, KEY_LOSSES), path->keys[1]);
+    while (identity != NULL && identity->bytes > FL_RECORD_LOSS_BYTES_MAX &&
+           drop_rows(tree, identity)) {
+    }
+}
+
 bool fl_record_tree_expire(struct fl_record_tree *tree, Branch *branch, uint64_t before_unix_ms)
 {
     while (branch->is_leaf && !fl_list_is_empty(&branch->items) &&
@@ -434,6 +447,7 @@ struct fl_record_decision fl_record_tree_count(struct fl_record_tree *tree,
     struct fl_record_decision decision = {};
     Branch *leaf;
 
+    limit_losses(tree, &path);
     make_room(tree);
     add_words(&path, event->name, false);
     path.keys[path.n++] = KEY_LEAF + event->outcome;
@@ -490,6 +504,7 @@ Branch *fl_record_tree_restore(struct fl_record_tree *tree, const struct fl_reco
     for (size_t i = HALF; i < path->n; i++)
         if (is_leaf_key(path->keys[i]) && (i < IDENTITY || i != path->n - 1))
             return NULL;
+    limit_losses(tree, path);
     make_room(tree);
     return need_path(tree, path);
 }

@@ -13,6 +13,10 @@
 #define FL_RECORD_KEPT_MS (35 * FL_RECORD_DAY_MS)
 /* Enough for a week of the nightly jobs of 150 busy teams (tests/unit/node/record_week.c). */
 #define FL_RECORD_BYTES_MAX ((size_t)64 << 20)
+/* The most for one identity's losses, which are never a flood. A leak that has filled a node ends
+ * in a mass of losses, whose rows must fit into the node's reserve. They cannot reuse the memory of
+ * the ended holds, because that is freed in smaller pieces. */
+#define FL_RECORD_LOSS_BYTES_MAX ((size_t)4 << 20)
 
 /* A pattern with more events in this hour or the last is a flood. */
 #define FL_RECORD_FLOOD_PER_HOUR 1000

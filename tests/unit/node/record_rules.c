@@ -424,6 +424,24 @@ TEST_WITH(random_traffic_with_crashes_is_kept_or_admitted_to_be_missing, struct 
     }
 }
 
+TEST_WITH(a_mass_of_losses_takes_little_memory_and_spares_the_rare_ones, struct story *s)
+{
+    static char value[1000];
+
+    s->next.outcome = FL_RECORD_LOST;
+    s->next.value = (struct fl_str){memset(value, 'v', sizeof value), sizeof value};
+    add(s, "nightly", 1);
+    add(s, "leaked/#", 6000);
+    for (int i = 0; i < 2; i++) {
+        assert_in_range(s->book.tree.root.bytes, (4 << 20) - 50000, (4 << 20) + 10000);
+        assert_int_equal(rows_of(s, "nightly"), 1);
+        assert_int_equal(rows_of(s, "leaked/6001"), 1);
+        assert_int_equal(rows_of(s, "leaked/2"), 0);
+        assert_true(s->missing_ms[fl_record_gap_of(FL_RECORD_LOST)] != 0);
+        restart(s);
+    }
+}
+
 TEST_WITH(a_name_that_was_once_among_the_other_words_is_not_called_complete, struct story *s)
 {
     uint64_t at_ms;
