@@ -54,6 +54,7 @@ struct fl_quorum {
     unsigned committing;
     /* The committing voters that have enough disk space and memory, and are not stopping. */
     unsigned up;
+    unsigned short_of_memory; /* The voters that are not up only for this reason. */
     int spare; /* How many more voters may fail. It is negative if no majority is up. */
 };
 /* Counts the cluster's voters as `node` sees them. `answers`, which may be NULL, adds what each

@@ -10,6 +10,9 @@
 #define SHOWN_MAX 16
 /* When no memory is left, every team is refused. One with less than this is not the cause. */
 #define BLAMED_BYTES_MIN (1024 * 1024)
+/* A team is named for this long after a refusal. While it leaks, the node goes in and out of the
+ * shortage, because each snapshot frees the memory of the log. */
+#define BLAMED_MS 60000
 
 typedef Fencelock__V1__StatusResponse__Node Status;
 
@@ -92,8 +95,7 @@ static uint64_t memory_of(const struct fl_node *node, struct fl_str identity)
 }
 
 /* Clients without an identity have no share, because they can take any number of names. */
-enum fl_reply_status fl_node__refusal_for(const struct fl_node *node,
-                                          const struct fl_request *request)
+enum fl_reply_status fl_node__refusal_for(struct fl_node *node, const struct fl_request *request)
 {
     struct fl_str team = request->identity;
 
@@ -101,9 +103,11 @@ enum fl_reply_status fl_node__refusal_for(const struct fl_node *node,
         return node->refusal;
     if (request->type == FL_REQ_ACQUIRE && request->acquire.terms.lease_ms == 0)
         team = fl_machine_session_owner(node->machine, request->session);
-    return team.len == 0 || fl_share_is_used_up(memory_of(node, team), node->teams.memory)
-               ? FL_REPLY_MEMORY_FULL
-               : FL_REPLY_ANSWER;
+    if (team.len != 0 && !fl_share_is_used_up(memory_of(node, team), node->teams.memory))
+        return FL_REPLY_ANSWER;
+    node->teams.memory_at_refusal = node->teams.memory;
+    node->teams.blame_until_ms = node->now_ms + BLAMED_MS;
+    return FL_REPLY_MEMORY_FULL;
 }
 
 static bool is_short_of_memory(const struct fl_node *node)
@@ -113,9 +117,13 @@ static bool is_short_of_memory(const struct fl_node *node)
 
 static bool is_blamed_for_memory(const struct fl_node *node, struct fl_str identity)
 {
-    uint64_t bytes = is_short_of_memory(node) ? memory_of(node, identity) : 0;
+    const struct teams *teams = &node->teams;
+    bool is_short = is_short_of_memory(node);
+    bool has_refused = node->is_leader && node->now_ms < teams->blame_until_ms;
+    uint64_t bytes = is_short || has_refused ? memory_of(node, identity) : 0;
 
-    return bytes >= BLAMED_BYTES_MIN && fl_share_is_used_up(bytes, node->teams.memory);
+    return bytes >= BLAMED_BYTES_MIN &&
+           fl_share_is_used_up(bytes, is_short ? teams->memory : teams->memory_at_refusal);
 }
 
 /* --- For operators --- */

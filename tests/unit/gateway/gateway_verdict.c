@@ -206,6 +206,17 @@ TEST_WITH(a_voter_that_is_short_of_memory_is_no_spare, struct rig *rig)
     expect_advice(rig, "Do not stop a healthy node");
 }
 
+TEST_WITH(voters_that_still_serve_the_small_teams_are_counted, struct rig *rig)
+{
+    rig->nodes[0]->memory_full = rig->nodes[1]->memory_full = rig->nodes[2]->memory_full = true;
+    expect_verdict(
+        rig, "warning; 5 of 5 voters, 3 short of memory; MEMORY_FULL; MEMORY_FULL; MEMORY_FULL");
+    stop_node(rig, 4);
+    stop_node(rig, 5);
+    expect_verdict(rig, "warning; 3 of 5 voters, 3 short of memory: the next failure stops locks; "
+                        "NODE_DOWN; NODE_DOWN; MEMORY_FULL; MEMORY_FULL; MEMORY_FULL");
+}
+
 TEST_WITH(a_write_that_waits_for_space_is_not_called_a_hang, struct rig *rig)
 {
     for (size_t i = 0; i < NODES; i++) {

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "node/internal.h"
 #include "node_rig.h"
 #include "protocol/team_connections.h"
 
@@ -256,6 +257,32 @@ TEST_WITH(connections_count_if_they_use_the_memory_of_a_node, struct rig *rig)
     report_connections(rig, true, LEFT_BYTES);
     assert_false(is_granted(rig, "flood", 1));
     assert_true(is_granted(rig, "quiet", 2));
+}
+
+static bool is_named(struct rig *rig, const char *who)
+{
+    Fencelock__V1__ListTeamsResponse__Team row = {.identity = (char *)who};
+    struct fl_arena arena;
+
+    fl_arena_init(&arena);
+    fl_node__describe_shares(rig->node, &arena, &row);
+    fl_arena_deinit(&arena);
+    return row.n_shortages != 0;
+}
+
+TEST_WITH(a_refused_team_is_still_named_between_two_shortages, struct rig *rig)
+{
+    report_connections(rig, true, 2 << 20);
+    run_short(rig);
+    assert_false(is_granted(rig, "flood", 1));
+    fl_node_set_refusal(rig->node, FL_REPLY_ANSWER);
+    fl_node_set_memory_room(rig->node, (struct fl_room){0});
+    assert_true(is_granted(rig, "flood", 1));
+    rig_live(rig, 50000);
+    assert_true(is_named(rig, "flood"));
+    assert_false(is_named(rig, "quiet"));
+    rig_live(rig, 11000);
+    assert_false(is_named(rig, "flood"));
 }
 
 SEEDED_BUGS(FL_BUG_SHARE_REFUSES_SMALL_TEAM, FL_BUG_SHARE_FOR_ANY_REFUSAL,
