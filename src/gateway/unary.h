@@ -20,7 +20,7 @@ enum fl_unary_end {
     FL_UNARY_DISCONNECTED, /* the connection broke: the client may repeat the request */
 };
 
-/* Receives the answer. Calls exactly one of the two functions, once, unless the call ends first;
+/* Receives the answer. Calls exactly one of `reply` and `fail`, once, unless the call ends first;
  * maybe before fl_unary_start() returns. The packed response and the status are borrowed, and the
  * call is freed afterwards.
  *
@@ -29,6 +29,9 @@ enum fl_unary_end {
 struct fl_unary_sink {
     enum fl_unary_end (*reply)(void *ctx, struct fl_str response, bool is_grant);
     void (*fail)(void *ctx, const struct fl_rpc_status *status);
+    /* Precedes the answer if the call has opened, renewed or closed a session. See
+     * fl_conn_keep_session(). */
+    void (*keep_session)(void *ctx, uint64_t key, uint32_t ttl_ms);
 };
 
 /* `message` has the call's request type, and may be freed afterwards; the caller's `peer` must stay

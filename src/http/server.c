@@ -531,6 +531,11 @@ void fl_http_trust(struct fl_http_exchange *x, struct fl_str identity)
     fl_conn_trust_team(connection_of(x)->conn, identity);
 }
 
+void fl_http_keep_session(struct fl_http_exchange *x, uint64_t key, uint32_t ttl_ms)
+{
+    fl_conn_keep_session(connection_of(x)->conn, key, ttl_ms);
+}
+
 void fl_http_on_gone(struct fl_http_exchange *x, void (*gone)(void *data), void *data)
 {
     x->gone = gone;

@@ -66,6 +66,8 @@ const char *fl_http_peer(const struct fl_http_exchange *x);
 const char *fl_http_identity(const struct fl_http_exchange *x);
 /* The client sent a valid credential (fl_conn_trust). */
 void fl_http_trust(struct fl_http_exchange *x, struct fl_str identity);
+/* See fl_conn_keep_session(). */
+void fl_http_keep_session(struct fl_http_exchange *x, uint64_t key, uint32_t ttl_ms);
 /* Sets a callback for a client that disconnects before the response. It is never called after
  * fl_http_reply() or fl_http_stream_end(). NULL removes it. */
 void fl_http_on_gone(struct fl_http_exchange *x, void (*gone)(void *data), void *data);

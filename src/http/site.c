@@ -297,7 +297,12 @@ static void api_on_fail(void *ctx, const struct fl_rpc_status *status)
     free(call);
 }
 
-static const struct fl_unary_sink api_sink = {api_on_reply, api_on_fail};
+static void api_keep_session(void *ctx, uint64_t key, uint32_t ttl_ms)
+{
+    fl_http_keep_session(((struct api_call *)ctx)->x, key, ttl_ms);
+}
+
+static const struct fl_unary_sink api_sink = {api_on_reply, api_on_fail, api_keep_session};
 
 /* Like a gRPC call that lost its connection: a client that set a request_id can retry. */
 static void api_on_gone(void *data)

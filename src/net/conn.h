@@ -93,6 +93,10 @@ void fl_conn_trust_team(struct fl_conn *c, struct fl_str identity);
 /* Says whether the connection only carries a session that has no lock or wait. Such a connection is
  * among the first that its team gives up (net/shares.h). */
 void fl_conn_set_unused(struct fl_conn *c, bool is_unused);
+/* A unary call has opened or renewed the session that `key` stands for, or closed it if `ttl_ms` is
+ * 0. Until the session ends, the connection is not idle (net/shares.h). A connection with several
+ * sessions is not idle until all their TTLs have passed. */
+void fl_conn_keep_session(struct fl_conn *c, uint64_t key, uint32_t ttl_ms);
 
 /* Copies the data, and sends it at the end of the turn. FL_E_NOMEM, FL_E_CLOSED: nothing was
  * written. */

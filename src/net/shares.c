@@ -289,6 +289,8 @@ static void displace(struct fl_shares *shares, struct fl_team_share *team, uint6
     if (team->n == 1)
         return;
     entry = choose_displaced(shares, team, now_ms);
+    if (entry->keeps_session && longest_idle(team) != NULL)
+        entry = longest_idle(team);
     (void)entry->close(entry, true);
     fl_shares_leave(shares, entry);
 }

@@ -50,6 +50,9 @@ struct fl_share_entry {
     size_t bytes;
     uint64_t joined_ms, idle_since_ms;
     bool is_unused; /* set by the owner: it only carries a session that has no lock or wait */
+    /* Set by the owner: unary calls keep a session over this connection. If it were closed, its
+     * client would not resume, but would fail at its next heartbeat. */
+    bool keeps_session;
 };
 
 struct fl_shares {

@@ -323,6 +323,14 @@ void fl_conn_trust_team(struct fl_conn *, struct fl_str)
 {
 }
 
+void fl_conn_keep_session(struct fl_conn *, uint64_t, uint32_t)
+{
+}
+
+void fl_conn_set_unused(struct fl_conn *, bool)
+{
+}
+
 void fl_conn_set_deadline(struct fl_conn *c, unsigned after_ms)
 {
     (void)c, (void)after_ms;

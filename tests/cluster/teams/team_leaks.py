@@ -1,9 +1,12 @@
 """A team that leaks connections hurts only itself, and an administrator can end all that it has."""
+import http.client
+import json
 import resource
+import ssl
 import unittest
 
-from cluster.teams.leaking import HOUR_MS, Leaking
-from rig import wait_for
+from cluster.teams.leaking import HOUR_MS, Connection, Leaking
+from rig import PATIENCE, wait_for
 from rig.calls import error_of, lock_pb2
 
 DESCRIPTORS = 256  # of which 64 are reserved
@@ -41,6 +44,39 @@ class Descriptors(Leaking):
         leaky.Release(session_id=session, name="leaky/held", token=token)
         self.assertTrue(any(event.token == token for event in watch), "the watch has kept its connection")
         self.assertTrue(idle.open_session(), "the other team has kept its connection")
+
+    def test_a_connection_is_not_idle_while_unary_calls_keep_a_session_over_it(self) -> None:
+        self.limit(resource.RLIMIT_NOFILE, DESCRIPTORS)
+        host, port = self.bed.nodes[1].process.http.split(":")
+        https = http.client.HTTPSConnection(host, int(port), timeout=PATIENCE,
+                                            context=ssl.create_default_context(cafile=self.certs.ca))
+        self.addCleanup(https.close)
+
+        def post(call: str, **body: object) -> dict:
+            https.request("POST", f"/v1/LockService/{call}", json.dumps(body),
+                          {"Authorization": f"Bearer {self.secrets['leaky']}", "Content-Type": "application/json"})
+            return json.load(https.getresponse())
+
+        def create(connection: Connection, ttl_ms: int = HOUR_MS) -> str:
+            answer = connection.call("CreateSession", lock_pb2.CreateSessionRequest(options={"ttl_ms": ttl_ms}))
+            return lock_pb2.CreateSessionResponse.FromString(answer).session_id
+
+        opener, beater, closer, silent = (self.connect("leaky") for _ in range(4))
+        session = post("CreateSession", options={"ttl_ms": HOUR_MS})["session_id"]
+        beat = lock_pb2.KeepAliveRequest(session_id=create(opener))
+        beater.call("KeepAlive", beat)
+        for connection in opener, closer:
+            connection.call("CloseSession", lock_pb2.CloseSessionRequest(session_id=create(connection)))
+        create(silent, ttl_ms=2000)
+        while self.connect("leaky").open_session():
+            pass
+        for _ in range(6):  # heartbeats are not refused, so the team stays above its share
+            self.assertIsNotNone(self.connect("leaky").call("KeepAlive", beat))
+        for connection in closer, silent:
+            self.assertRaises(ConnectionResetError, connection.answer, 99)
+        self.assertIn("ttl_ms", post("KeepAlive", session_id=session))
+        for connection in opener, beater:
+            self.assertIsNotNone(connection.call("KeepAlive", beat))
 
     def test_the_resume_of_a_waiting_lease_is_not_refused(self) -> None:
         self.limit(resource.RLIMIT_NOFILE, DESCRIPTORS)
@@ -115,6 +151,7 @@ class Ending(Leaking):
     def test_it_counts_first_and_then_ends_only_what_the_team_has(self):
         self.start_teams()
         self.add("leaky-2")
+        self.add("unused")
         leaky, session = self.stub("leaky"), self.stub("leaky").create_session()
         leaky.Acquire(session_id=session, name="leaky/held")
         for future in [leaky.future("Acquire", 60, name=f"leaky/{i}", lease_ms=HOUR_MS) for i in range(1100)]:
@@ -122,6 +159,7 @@ class Ending(Leaking):
         self.stub("leaky-2").create_session()
         self.stub("small").create_session(client="leaky")
 
+        self.assertRegex(self.tool("team", "ls").stdout, r"\nunused +0 +0 +0 +0 +- ", "0.13.0 also reports none")
         counted = self.tool("team", "end", "leaky", code=64)
         self.assertEqual(counted.stdout, '"leaky" has 1 session and 1100 leases, with 1101 held locks and 0 waits.\n')
         self.assertIn("add --yes", counted.stderr)

@@ -193,6 +193,18 @@ TEST(sessions_without_locks_are_displaced_first)
         assert_int_equal(process.clients[i].is_closed, i < 10);
 }
 
+TEST(an_idle_newcomer_is_displaced_before_a_connection_for_unary_heartbeats)
+{
+    struct client *refused;
+
+    fill_process();
+    refused = connect_as("leaky", false);
+    for (size_t i = 0; i < POOL; i++)
+        process.clients[i].entry.keeps_session = true;
+    connect_as("leaky", false);
+    assert_true(refused->is_closed);
+}
+
 TEST(a_team_that_was_let_in_last_can_open_sessions_in_a_full_process)
 {
     while (process.shares.n < POOL)
