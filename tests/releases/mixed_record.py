@@ -58,7 +58,7 @@ class MixedRecord(unittest.TestCase):
             self.assertEqual(self.losses(gateway), ["new-gateway", "old-gateway", "before"])
         self.assertRegex(self.history(3, "old-gateway"), r"leased .* origin unknown")
         self.assertRegex(self.history(3, "new-gateway"), r"leased .* 127\.0\.0\.1")
-        self.assertRegex(self.history(1, "new-gateway"), r"(?s)taken by an operator.*addresses are missing")
+        self.assertRegex(self.history(1, "new-gateway"), r"(?s)taken by an operator.*addresses are missing: .*\?\n")
 
         self.switch(DAEMON, 1, 2)
         self.lose(1, "upgraded")

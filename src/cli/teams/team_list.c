@@ -59,7 +59,8 @@ static void add_shares(json_t *row, const struct fl_team_item *team)
 {
     char text[128] = "";
 
-    json_object_set_new(row, "connections", json_integer((json_int_t)team->connections));
+    if (team->connections != 0) /* 0 can also mean that the processes are too old to report them */
+        json_object_set_new(row, "connections", json_integer((json_int_t)team->connections));
     if (team->memory_bytes >= SHOWN_BYTES_MIN)
         json_object_set_new(row, "memory_bytes", json_integer((json_int_t)team->memory_bytes));
     for (size_t i = 0; i < team->n_shortages; i++)
@@ -125,7 +126,7 @@ static void print_table(const struct cli_common *common, const json_t *rows, boo
                                                 {"FROM", "address"}};
     bool has_redis;
 
-    cli_print_sparse_table(rows, columns, FL_ARRAY_LEN(columns), 5);
+    cli_print_sparse_table(rows, columns, FL_ARRAY_LEN(columns), 6);
     fl_output_flush();
     if (only_own)
         cli_error("only your own identity is shown, because you do not have the \"admin\" right");
