@@ -13,8 +13,8 @@ const { FenceError } = require("./fence-stores");
 /**
  * The entities that claims have detached from each manager. `recent` has those of its last claimed transaction, with their
  * snapshots at the claim, and `deleted` is an identity map of the rows that this transaction has deleted. With em.begin(), a
- * manager can run any number of transactions, so the `older` entities must not be kept alive.
- * @typedef {{ transaction: object, recent: Map<any, object>, deleted: any, older: WeakRef<any>[] }} Detached
+ * manager can run any number of transactions, so the `older` entities must not be kept alive. `since` is a value of `merges`.
+ * @typedef {{ transaction: object, recent: Map<any, object>, deleted: any, older: WeakRef<any>[], since: number }} Detached
  * @type {WeakMap<object, Detached>}
  */
 const detachedFrom = new WeakMap();
@@ -23,11 +23,18 @@ const detachedFrom = new WeakMap();
  * @type {WeakMap<object, any>}
  */
 const firstSnapshotOf = new WeakMap();
+let merges = 0;
 /**
- * For each of the request's entities, the functions that pass on what the methods of its views have written to private fields.
+ * The last merge that had a copy of the entity's row, and the first snapshot of that copy.
+ * @type {WeakMap<object, { number: number, first: object }>}
+ */
+const lastMergeOf = new WeakMap();
+/**
+ * For each of the request's entities, the functions that pass on what its views cannot forward: the changes of their private
+ * fields, and of their own collections.
  * @type {WeakMap<object, (() => void)[]>}
  */
-const privateWritesTo = new WeakMap();
+const viewWritesTo = new WeakMap();
 /** What an application may call on a view that assign() has put into a relation with `ref: true`. */
 const REFERENCE_MEMBERS = ["$", "get", "getEntity", "getProperty", "isInitialized", "load", "loadOrFail", "loadProperty"];
 
@@ -37,7 +44,8 @@ const SUBSCRIBER = {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
     for (const entity of entitiesOf(em)) {
-      if (!firstSnapshotOf.has(entity)) firstSnapshotOf.set(entity, entity.__helper.__originalEntityData ?? {});
+      const snapshot = entity.__helper.__originalEntityData, first = firstSnapshotOf.get(entity);
+      firstSnapshotOf.set(entity, { ...snapshot, ...first }); // A later query may have loaded more properties.
       for (const collection of changedCollections(entity).map((name) => entity[name]))
         if (!firstSnapshotOf.has(collection)) firstSnapshotOf.set(collection, collection.getSnapshot()?.slice());
     }
@@ -63,7 +71,7 @@ const VIEW_UNWRAPPER = {
   beforeFlush(/** @type {{ uow: any }} */ { uow }) {
     const isView = (/** @type {any} */ entity) => entity.__helper.entity !== entity;
     for (const view of uow.getIdentityMap().values().filter(isView)) uow.getIdentityMap().store(view.unwrap());
-    for (const entity of uow.getIdentityMap().values()) passOnPrivateWrites(entity);
+    for (const entity of uow.getIdentityMap().values()) passOnViewWrites(entity);
     for (const [stack, add] of [[uow.getPersistStack(), uow.persist], [uow.getRemoveStack(), uow.remove]]) {
       for (const view of [...stack].filter(isView)) {
         stack.delete(view);
@@ -103,7 +111,7 @@ function replaceMerge(manager) {
 
 /** Gives the request the result of a claimed transaction, which has just been flushed. @param {any} request @param {any} manager */
 function mergeInto(request, manager) {
-  const { recent, deleted } = /** @type {Detached} */ (detachedFrom.get(manager));
+  const { recent, deleted, since } = /** @type {Detached} */ (detachedFrom.get(manager));
   const map = request.getUnitOfWork(false).getIdentityMap();
   const earlier = [...recent.keys()].filter(({ __helper }) => __helper.__em === manager && __helper.__managed);
   forgetDeleted(request, [...map.values(), ...recent.keys()], deleted);
@@ -111,7 +119,8 @@ function mergeInto(request, manager) {
   const loaded = [...new Set([...earlier.filter(({ __helper }) => __helper.__managed), ...entitiesOf(manager)])];
   for (const entity of loaded) if (!map.getByEntity(entity)) map.store(entity);
   const ownOf = (/** @type {any} */ entity) => map.getByEntity(entity) ?? entity;
-  const unwritten = new Set(loaded.map(ownOf).filter((own) => recent.get(own) === own.__helper.__originalEntityData));
+  const concurrent = new Set(loaded.map(ownOf).filter((own) => (lastMergeOf.get(own)?.number ?? 0) > since));
+  merges++;
 
   for (const entity of loaded) {
     for (const relation of relationsOf(entity)) setTargets(entity, relation, targetsOf(entity, relation).map(ownOf));
@@ -119,7 +128,8 @@ function mergeInto(request, manager) {
   for (const entity of loaded) {
     const own = ownOf(entity);
     if (own === entity) for (const relation of relationsOf(own)) updateOtherSide(own, relation, [], targetsOf(own, relation));
-    else mergeCopy(manager, own, entity, unwritten.has(own), ownOf);
+    else mergeCopy(manager, own, entity, concurrent.has(own), ownOf);
+    lastMergeOf.set(own, { number: merges, first: firstSnapshotOf.get(entity) });
     own.__helper.__em = request;
     map.store(own); // Its alternate keys may have changed.
   }
@@ -161,24 +171,31 @@ function forgetDeleted(request, entities, deleted) {
 }
 
 /**
- * Gives the request's object the values of its copy. If a concurrent task has saved or loaded that object since the claim, the
- * copy may be the older one. The object then takes only what the transaction has written, and what it has not loaded itself.
- * @param {any} manager @param {any} own @param {any} copy @param {boolean} isCopyNewer @param {(entity: any) => any} ownOf
+ * Gives the request's object the values of its copy, except those that a concurrent task has replaced since the claim.
+ * @param {any} manager @param {any} own @param {any} copy
+ * @param {boolean} isConcurrent Whether another claimed transaction has committed a copy of this row meanwhile.
+ * @param {(entity: any) => any} ownOf
  */
-function mergeCopy(manager, own, copy, isCopyNewer, ownOf) {
+function mergeCopy(manager, own, copy, isConcurrent, ownOf) {
   const to = own.__helper, from = copy.__helper, meta = from.__meta, first = firstSnapshotOf.get(copy);
   /** @type {(name: string) => string} */
   const outermost = (name) => (meta.properties[name]?.embedded ? outermost(meta.properties[name].embedded[0]) : name);
   const unflushed = changedProperties(manager, own), kept = new Set(unflushed.map(outermost));
   const written = new Set(changedProperties(manager, copy, first).map(outermost));
+  const known = detachedFrom.get(manager)?.recent.get(own), atClaim = isConcurrent ? { ...lastMergeOf.get(own)?.first, ...known } : known;
+  const changedSinceClaim = (/** @type {any} */ entity) => new Set(atClaim && changedProperties(manager, entity, atClaim).map(outermost));
+  const outdated = changedSinceClaim(own).difference(changedSinceClaim(copy));
+  // An inverse side has no snapshot. If this transaction has changed it, the merge of the owner updates it.
+  for (const { name, mappedBy } of isConcurrent ? relationsOf(own) : []) if (mappedBy && own[name] !== undefined) outdated.add(name);
   if (written.size > 0) written.add(meta.versionProperty);
   if (!(own instanceof meta.class) && copy instanceof own.constructor) Object.setPrototypeOf(own, meta.prototype);
 
   for (const property of meta.hydrateProps) {
     const { name } = property, isLoaded = copy[name] !== undefined || from.__loadedProperties.has(name);
     if (isToMany(property)) {
-      if (copy[name]) mergeCollection(own, copy[name], ownOf);
-    } else if (!kept.has(name) && (written.has(name) || (isLoaded && (isCopyNewer || own[name] === undefined)))) {
+      if (copy[name]) mergeCollection(own, copy[name], isConcurrent, ownOf);
+    } else if (!kept.has(name) && (written.has(name) || (isLoaded && !outdated.has(name)))) {
+      if (property.kind === "embedded" && !property.object) fillUnloaded(copy[name], own[name]);
       if (property.inversedBy && !property.mapToPk) updateOtherSide(own, property, targetsOf(own, property), targetsOf(copy, property));
       assign(own, property, copy[name]);
     }
@@ -194,17 +211,25 @@ function mergeCopy(manager, own, copy, isCopyNewer, ownOf) {
   to.__originalEntityData = snapshot;
 }
 
+/** A query can load only some fields of an embeddable. @param {any} embeddable @param {any} earlier */
+function fillUnloaded(embeddable, earlier) {
+  for (const key of Object.keys(embeddable && earlier ? earlier : {})) if (embeddable[key] === undefined) embeddable[key] = earlier[key];
+}
+
 /**
- * A collection that the request has loaded takes only the transaction's changes, because each may have its own filter and order.
- * @param {any} own @param {any} copy The copy's collection. @param {(entity: any) => any} ownOf
+ * Gives the request's collection the items of the copy's, in its own order. If either is filtered, or the copy's may be the
+ * older one, it takes only the transaction's changes.
+ * @param {any} own @param {any} copy The copy's collection. @param {boolean} isConcurrent @param {(entity: any) => any} ownOf
  */
-function mergeCollection(own, copy, ownOf) {
+function mergeCollection(own, copy, isConcurrent, ownOf) {
   const { property } = copy, items = copy.getItems(false);
   const collection = own[property.name] ?? copy.constructor.create(own, property.name, undefined, false);
-  if (copy.isInitialized() && !collection.isDirty() && !collection.isInitialized()) {
+  const isReplaced = !collection.isInitialized() || !(isConcurrent || collection.isPartial() || copy.isPartial());
+  if (copy.isInitialized() && !collection.isDirty() && isReplaced) {
+    const current = new Set(items), ordered = collection.isInitialized() ? collection.getItems(false) : [];
     updateOtherSide(own, property, collection.getItems(false), items);
     collection.hydrate([], false, copy.isPartial());
-    setTargets(own, property, items);
+    setTargets(own, property, [...new Set(ordered.filter((/** @type {any} */ item) => current.has(item))).union(current)]);
     return;
   }
   // set() on an unloaded collection leaves no snapshot, and replaces all items.
@@ -235,13 +260,18 @@ function updateOtherSide(entity, relation, before, after) {
  */
 function turnIntoView(copy, own) {
   watchPrivateFields(copy, own);
-  for (const { name } of own.__helper.__meta.hydrateProps) {
+  for (const property of own.__helper.__meta.hydrateProps) {
+    const { name } = property;
+    if (copy[name]?.getItems && copy[name].isInitialized() && !hasSameItems(copy[name], own[name])) {
+      watchCollection(copy[name], own, property);
+      continue;
+    }
     if (copy[name]?.getItems) {
       for (const key of Object.keys(copy[name])) delete copy[name][key];
       Object.setPrototypeOf(copy[name], forwardTo(own[name]));
     }
     Object.defineProperty(copy, name, {
-      get: () => passOnPrivateWrites(own)[name], set: (value) => { passOnPrivateWrites(own)[name] = value; },
+      get: () => passOnViewWrites(own)[name], set: (value) => { passOnViewWrites(own)[name] = value; },
       enumerable: Object.hasOwn(own, name), configurable: true,
     });
   }
@@ -249,7 +279,7 @@ function turnIntoView(copy, own) {
   Object.setPrototypeOf(copy, Object.getPrototypeOf(own));
   Object.defineProperties(copy, {
     // The commit of an outer transaction can turn `own` into a view too.
-    __helper: { get: () => passOnPrivateWrites(own).__helper },
+    __helper: { get: () => passOnViewWrites(own).__helper },
     unwrap: { value: () => own.__helper.entity },
     [Symbol.for("@mikro-orm/core/Reference")]: { value: true },
   });
@@ -259,13 +289,37 @@ function turnIntoView(copy, own) {
   }
 }
 
+/** @param {any} one @param {any} other */
+function hasSameItems(one, other) {
+  const items = one.getItems(false), others = other.getItems(false);
+  return items.length === others.length && items.every((/** @type {any} */ item, /** @type {number} */ at) => item === others[at]);
+}
+
+/** A view keeps a collection that has its own filter or order. @param {any} collection @param {any} own @param {any} relation */
+function watchCollection(collection, own, relation) {
+  viewWritesTo.getOrInsert(own, []).push(() => {
+    if (!collection.isDirty()) return;
+    const before = new Set(collection.getSnapshot()), after = new Set(collection.getItems(false));
+    collection.takeSnapshot();
+    // The request's collection may already show the result, and would then ignore the call.
+    for (const item of before.difference(after)) {
+      link(own, relation, item);
+      own[relation.name].remove(item);
+    }
+    for (const item of after.difference(before)) {
+      unlink(own, relation, item);
+      own[relation.name].add(item);
+    }
+  });
+}
+
 /** A method of a view can write the field behind an accessor, which no view can forward. @param {any} copy @param {any} own */
 function watchPrivateFields(copy, own) {
   const prototype = Object.getPrototypeOf(copy);
   for (const { name, accessor } of copy.__helper.__meta.hydrateProps) {
     if (accessor !== name) continue;
     let last = Reflect.get(prototype, name, copy);
-    privateWritesTo.getOrInsert(own, []).push(() => {
+    viewWritesTo.getOrInsert(own, []).push(() => {
       const value = Reflect.get(prototype, name, copy), isWritten = !isDeepStrictEqual(value, last);
       last = value;
       if (isWritten) own[name] = value;
@@ -274,8 +328,8 @@ function watchPrivateFields(copy, own) {
 }
 
 /** Returns the entity. @param {any} entity */
-function passOnPrivateWrites(entity) {
-  for (const passOn of privateWritesTo.get(entity) ?? []) passOn();
+function passOnViewWrites(entity) {
+  for (const passOn of viewWritesTo.get(entity) ?? []) passOn();
   return entity;
 }
 
@@ -401,7 +455,7 @@ function watchTransaction(manager) {
   if (!last) replaceMerge(manager);
   const older = detachedEntitiesOf(manager).map((entity) => new WeakRef(entity));
   const deleted = new (manager.getUnitOfWork().getIdentityMap().constructor)(manager.getPlatform().getDefaultSchemaName());
-  const detached = { transaction, recent: new Map(), deleted, older };
+  const detached = { transaction, recent: new Map(), deleted, older, since: merges };
   detachedFrom.set(manager, detached);
   manager.getEventManager().registerSubscriber(SUBSCRIBER);
   return detached;

@@ -590,3 +590,45 @@ program("a method of a returned copy can change a private field", async (request
   await request.flush();
   assert.deepEqual(await stored("SELECT state FROM ticket"), ["closed"]);
 });
+
+program("a returned copy lacks an item that a rival has deleted", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  await rival("DELETE FROM line WHERE id = 2");
+  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["lines"] }));
+  assert.deepEqual([idsOf(copy.lines), idsOf(purchase.lines)], [[1], [1]]);
+});
+
+program("a returned copy keeps its own order, and the changes of that collection are saved", async (request) => {
+  await rival("INSERT INTO purchase_tags VALUES (1, 2)");
+  const sorted = (id) => ({ populate: ["lines", "tags"], populateOrderBy: { lines: { id }, tags: { id } } });
+  const purchase = await request.findOneOrFail(Purchase, 1, sorted("asc"));
+  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, sorted("desc")));
+  assert.deepEqual([idsOf(copy.lines), idsOf(copy.tags), idsOf(purchase.lines)], [[2, 1], [2, 1], [1, 2]]);
+  copy.lines.remove(copy.lines[0]);
+  copy.tags.remove(copy.tags[0]);
+  request.create(Line, { id: 3, cents: 30, purchase: copy });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT id FROM line ORDER BY id"), ["1", "3"]);
+  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), ["1"]);
+});
+
+program("a transaction that begins empty gives the request what it has read", async (request) => {
+  await request.findOneOrFail(Account, 1n);
+  await rival("UPDATE account SET balance = 500");
+  const account = await request.transactional(async (em) => {
+    await claim(em, LOCK);
+    return em.findOneOrFail(Account, 1n);
+  }, { clear: true });
+  assert.equal(account.balance, 500);
+});
+
+for (const isLoaded of [false, true]) {
+  program(`concurrent transactions return their own atomic updates of ${isLoaded ? "a loaded" : "an unknown"} row`, async (request) => {
+    if (isLoaded) await request.findOneOrFail(Account, 1n);
+    const increment = async () => (await claimed(request, async (em) => {
+      await em.execute("UPDATE account SET balance = balance + 1 WHERE id = 1");
+      return em.findOneOrFail(Account, 1n);
+    })).balance;
+    assert.equal(Math.max(...await Promise.all([increment(), increment(), increment()])), 103);
+  });
+}
