@@ -155,12 +155,13 @@ void fl_meter_role(struct fl_meter *meter, bool is_leader)
 
 /* --- Names --- */
 
-/* The weight of the `nth` event of a sample; 0: ignored. */
+/* The weight of the `nth` event of a sample; 0: ignored. A fixed step would always meet the same
+ * name of a client that cycles through a few. */
 static uint64_t weight_of(uint32_t nth, uint32_t all_until)
 {
     if (nth <= all_until)
         return UNIT;
-    return nth % SAMPLE_EACH == 0 ? UNIT * SAMPLE_EACH : 0;
+    return nth % SAMPLE_EACH == nth / SAMPLE_EACH % SAMPLE_EACH ? UNIT * SAMPLE_EACH : 0;
 }
 
 static void sketches_add(struct sketches *sketches, const struct fl_effect *effect,

@@ -148,6 +148,27 @@ TEST(the_busiest_lock_of_a_team_is_listed_among_150_busy_teams)
     fl_meter_free(meter);
 }
 
+TEST(names_that_a_team_takes_in_turn_share_its_rate)
+{
+    struct fl_meter *meter = fl_meter_new(NULL, 0, key);
+    struct fl_figures *figures;
+    char name[16];
+
+    for (unsigned n = 0; n < 6200; n++) {
+        if (n % 20 == 0)
+            fl_meter_tick(meter, n * 10ull);
+        snprintf(name, sizeof name, "shard/%u", n % 4);
+        grant(meter, "team", name);
+    }
+    figures = figures_of(meter);
+    for (unsigned n = 0; n < 4; n++) {
+        snprintf(name, sizeof name, "shard/%u", n);
+        assert_float_equal(rate_in(figures->busiest, figures->n_busiest, name), 25, 5);
+    }
+    free(figures);
+    fl_meter_free(meter);
+}
+
 TEST(the_counted_teams_are_bounded_and_idle_ones_make_room)
 {
     struct fl_meter *meter = fl_meter_new(NULL, 0, key);
