@@ -315,12 +315,6 @@ static struct fl_list *list_of_batch(struct fl_node *node, uint64_t serial)
     return &FL_CONTAINER_OF(at, struct batch, in_node)->deferred;
 }
 
-static bool is_stalled(const struct fl_node *node)
-{
-    return node->in_flight != nullptr && node->now_ms >= node->in_flight->proposed_ms + GRACE_MS;
-}
-
-/* True: the request is deferred, or refused because its wait might never end. */
 static bool defer(struct link *link, const struct scan *scan)
 {
     struct fl_node *node = scan->node;
@@ -329,12 +323,6 @@ static bool defer(struct link *link, const struct scan *scan)
 
     if (list == nullptr && !is_pending(node, scan->serial))
         return false;
-    if (list == nullptr && is_stalled(node)) {
-        fl_node__refuse_busy(node, link, scan->request,
-                             "the answer depends on a release that the nodes' disks have not "
-                             "stored for a second: retry later, and see `fencelock status`");
-        return true;
-    }
     if (list == nullptr) {
         list = list_of_batch(node, scan->serial);
         fl_node__batch_end_patience(node);
@@ -432,14 +420,6 @@ void fl_node__promises_flush(struct fl_node *node)
     while (node->now_ms >= promises->grace_until_ms &&
            (at = fl_list_first(&promises->unheard)) != nullptr)
         fl_node__promises_heard(node, FL_CONTAINER_OF(at, struct live_session, in_unheard));
-    if (is_stalled(node) && promises->stalled_serial != node->in_flight->serial) {
-        promises->stalled_serial = node->in_flight->serial;
-        FL_LIST_EACH(link, &node->batches)
-        {
-            fl_list_move_all(&promises->to_check,
-                             &FL_CONTAINER_OF(link, struct batch, in_node)->deferred);
-        }
-    }
     while ((at = fl_list_first(&promises->to_serve)) != nullptr)
         serve(node, FL_CONTAINER_OF(at, struct pending, in_place));
     while ((at = fl_list_first(&promises->to_check)) != nullptr)

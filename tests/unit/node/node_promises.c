@@ -343,25 +343,21 @@ TEST_WITH(no_read_waits_for_a_release_that_was_not_promised, struct rig *rig)
     assert_int_equal(n_holders(rig, read), 1);
 }
 
-TEST_WITH(while_disks_hang_a_read_is_refused_instead_of_showing_a_promised_release, struct rig *rig)
+TEST_WITH(hung_disks_delay_only_the_reads_that_depend_on_a_promise, struct rig *rig)
 {
-    uint64_t early, late, read;
+    uint64_t all, read, other;
 
     assert_true(is_promised(rig, release(rig)));
-    early = list(rig);
     read = describe(rig, "a");
-    rig_pass(rig, 900);
-    confirm(rig);
-    assert_null(rig_reply(rig, early));
-    rig_pass(rig, 200);
-    late = list(rig);
+    rig_pass(rig, 1500);
+    all = list(rig);
+    other = describe(rig, "other");
     confirm(rig);
     confirm(rig);
-    assert_true(rig_has_status(rig, early, FL_REPLY_BUSY));
-    assert_true(rig_has_status(rig, late, FL_REPLY_BUSY));
-    assert_true(rig_has_status(rig, read, FL_REPLY_BUSY));
-    read = describe(rig, "other");
-    confirm(rig);
+    assert_true(rig_reply(rig, all) == nullptr && rig_reply(rig, read) == nullptr);
+    assert_int_equal(n_holders(rig, other), 0);
+    rig_live(rig, 50);
+    assert_true(rig_has_reply(rig, all, FL_ANS_OK));
     assert_int_equal(n_holders(rig, read), 0);
 }
 
