@@ -20,6 +20,7 @@ type watch struct {
 	names     scope
 	handle    func(*wire.Event) error
 	hasEvents bool // whether an event was delivered since the watch last started
+	hasWorked bool // whether one was ever delivered
 }
 
 func (c *client) Watch(ctx context.Context, request wire.WatchRequest, handle func(*wire.Event) error) error {
@@ -51,7 +52,7 @@ func (w *watch) followHomes(ctx context.Context) (err error) {
 	homes, changed := w.homes(w.names)
 	events, failures := make(chan *wire.Event), make(chan error, len(homes))
 	for _, k := range homes {
-		f := &feed{route: w.newRoute(&w.names, w.Timeout), cluster: k, events: events}
+		f := &feed{route: w.newRoute(&w.names, w.Timeout), cluster: k, events: events, isRestart: w.hasWorked}
 		go func() { failures <- f.follow(ctx) }()
 	}
 	for behind := len(homes); err == nil; {
@@ -62,7 +63,7 @@ func (w *watch) followHomes(ctx context.Context) (err error) {
 				changed, err = w.restartIfMoved(homes, err)
 			}
 			if err == nil && (event.Kind != wire.CaughtUp || behind <= 0) {
-				w.hasEvents, err = true, w.handle(event)
+				w.hasEvents, w.hasWorked, err = true, true, w.handle(event)
 			}
 		case <-changed:
 			changed, err = w.restartIfMoved(homes, nil)
@@ -91,6 +92,7 @@ type feed struct {
 	events  chan<- *wire.Event
 
 	hasEvents, hasCaughtUp bool
+	isRestart              bool // whether an earlier feed of the watch has had events
 	isConnected            bool // whether the current call has received an event
 	// sender is the ID of the cluster that sent the events. An index is meaningful only in that cluster.
 	sender string
@@ -130,7 +132,7 @@ func (f *feed) follow(ctx context.Context) error {
 // awaitResume is awaitRetry for a watch. A reconnect or a new secret repeats all watches at once, which may exceed the
 // team's rate. The cluster has then answered, so the time without a connection begins anew.
 func (f *feed) awaitResume(ctx context.Context, err error) bool {
-	if f.hasEvents && fault.Of(err).Reason == fault.RateLimited {
+	if (f.hasEvents || f.isRestart) && fault.Of(err).Reason == fault.RateLimited {
 		f.giveUp = clock.Now() + f.Timeout
 		return clock.Sleep(ctx, min(retryBackoff.Pause(0), f.Timeout/2), nil)
 	}
