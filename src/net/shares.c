@@ -258,7 +258,7 @@ static struct fl_share_entry *find_replaceable(const struct fl_team_share *team,
 
     for (const struct fl_list *link = &team->entries; link->prev != &team->entries;
          link = link->prev) {
-        if (only_unused && !newest_of(link)->is_unused)
+        if (only_unused && (!newest_of(link)->is_unused || newest_of(link)->keeps_session))
             continue;
         found = newest_of(link);
         if (now_ms >= found->joined_ms + FL_SHARES_NEW_MS)
