@@ -494,6 +494,22 @@ TEST_WITH(a_resume_of_a_session_that_has_ended_is_refused_distinctly, struct rig
     assert_ended(call, FL_RPC_NOT_FOUND, "SESSION_NOT_FOUND");
 }
 
+TEST_WITH(a_repeated_release_does_not_make_a_resumed_holder_look_unused, struct rig *rig)
+{
+    struct fl_reply_request held = {.name = FL_STR("other"), .token = 42, .request_id = 11};
+    struct fl_rpc_call *call = say_resume(rig);
+
+    rig_reply(rig, rig_last(rig, FL_REQ_RESUME_SESSION),
+              (struct fl_reply){.session.id = SESSION_ID,
+                                .session.ttl_ms = 10000,
+                                .session.requests = &held,
+                                .session.n_requests = 1});
+    say_release(call, 12, 43);
+    rig_reply(rig, rig_last(rig, FL_REQ_RELEASE), (struct fl_reply){.index = 9});
+    assert_false(call->is_unused);
+    assert_true(opened(rig, NULL)->is_unused);
+}
+
 TEST_WITH(a_broken_stream_leaves_its_session_open, struct rig *rig)
 {
 
