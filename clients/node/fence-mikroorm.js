@@ -50,6 +50,14 @@ const SUBSCRIBER = {
         if (!firstSnapshotOf.has(collection)) firstSnapshotOf.set(collection, collection.getSnapshot()?.slice());
     }
   },
+  // Only now does the unit of work know the new entities that a cascade reaches.
+  onFlush(/** @type {{ uow: any }} */ { uow }) {
+    for (const { entity } of uow.getChangeSets().filter((/** @type {any} */ { type }) => type === "create")) {
+      const { hydrateProps } = entity.__helper.__meta;
+      firstSnapshotOf.set(entity, Object.fromEntries(hydrateProps.map((/** @type {any} */ { name }) => [name, undefined])));
+      for (const { name } of relationsOf(entity).filter(isToMany)) if (entity[name]) firstSnapshotOf.set(entity[name], []);
+    }
+  },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
   afterFlush(/** @type {{ em: any }} */ { em }) {
     refuseChanges(em, changesOf);
@@ -121,22 +129,56 @@ function mergeInto(request, manager) {
   const ownOf = (/** @type {any} */ entity) => map.getByEntity(entity) ?? entity;
   const concurrent = new Set(loaded.map(ownOf).filter((own) => (lastMergeOf.get(own)?.number ?? 0) > since));
   merges++;
+  const ofTransaction = new Set(loaded);
+  const parents = loaded.flatMap((entity) => relationsOf(entity).filter(({ kind }) => kind === "m:1").map((relation) =>
+    ({ entity, relation, value: entity[relation.name], target: entity[relation.name]?.unwrap?.() ?? entity[relation.name] })));
 
   for (const entity of loaded) {
     for (const relation of relationsOf(entity)) setTargets(entity, relation, targetsOf(entity, relation).map(ownOf));
   }
   for (const entity of loaded) {
     const own = ownOf(entity);
-    if (own === entity) for (const relation of relationsOf(own)) updateOtherSide(own, relation, [], targetsOf(own, relation));
+    if (own === entity) introduce(manager, own, ofTransaction);
     else mergeCopy(manager, own, entity, concurrent.has(own), ownOf);
     lastMergeOf.set(own, { number: merges, first: firstSnapshotOf.get(entity) });
     own.__helper.__em = request;
     map.store(own); // Its alternate keys may have changed.
   }
-  for (const entity of loaded) if (ownOf(entity) !== entity) turnIntoView(entity, ownOf(entity));
+  const copies = loaded.filter((entity) => ownOf(entity) !== entity);
+  const withOwnCollections = new Set(copies.filter((copy) => relationsOf(copy).some(({ name }) => differs(copy[name], ownOf(copy)[name]))));
+  for (const copy of copies) {
+    if (copy.__helper.__reference && !withOwnCollections.has(copy)) copy.__helper.__reference.entity = ownOf(copy);
+    turnIntoView(copy, ownOf(copy));
+  }
+  for (const { entity, relation, value, target } of parents) if (withOwnCollections.has(target)) keepParent(entity, relation, value);
   for (const entity of [...loaded, ...recent.keys()]) unlinkFormerOwners(entity.__helper.entity);
   request.getEventManager().registerSubscriber(VIEW_UNWRAPPER);
   if (request.getTransactionContext()) watchTransaction(request); // An outer transaction hands the views on to its own request.
+}
+
+/**
+ * Adds an entity that the request lacked to the relations of those that it had. A query alone adds nothing to a collection,
+ * which may have a filter.
+ * @param {any} manager @param {any} entity @param {Set<any>} ofTransaction
+ */
+function introduce(manager, entity, ofTransaction) {
+  const written = changedProperties(manager, entity, firstSnapshotOf.get(entity));
+  for (const relation of relationsOf(entity)) {
+    const value = entity[relation.name];
+    const isNews = isToMany(relation) ? value?.isInitialized() && firstSnapshotOf.has(value) : written.includes(relation.name);
+    if (isNews || relation.kind === "1:1")
+      updateOtherSide(entity, relation, [], targetsOf(entity, relation).filter((target) => !ofTransaction.has(target)));
+  }
+}
+
+/**
+ * Lets a many-to-one relation lead to the view that it led to, so that it shows the collections that the transaction has read.
+ * @param {any} entity @param {any} relation @param {any} value
+ */
+function keepParent(entity, relation, value) {
+  const own = entity.__helper.entity, isSame = () => targetsOf(own, relation)[0] === value.__helper.entity;
+  if (own !== entity) Object.defineProperty(entity, relation.name, { get: () => (isSame() ? value : own[relation.name]) });
+  else if (isSame()) assign(entity, relation, value);
 }
 
 /**
@@ -191,9 +233,10 @@ function mergeCopy(manager, own, copy, isConcurrent, ownOf) {
   if (!(own instanceof meta.class) && copy instanceof own.constructor) Object.setPrototypeOf(own, meta.prototype);
 
   for (const property of meta.hydrateProps) {
-    const { name } = property, isLoaded = copy[name] !== undefined || from.__loadedProperties.has(name);
+    const { name } = property, isLazy = property.kind === "scalar" && property.ref && !copy[name]?.isInitialized();
+    const isLoaded = !isLazy && (copy[name] !== undefined || from.__loadedProperties.has(name));
     if (isToMany(property)) {
-      if (copy[name]) mergeCollection(own, copy[name], isConcurrent, ownOf);
+      if (copy[name]) mergeCollection(own, copy[name], ownOf);
     } else if (!kept.has(name) && (written.has(name) || (isLoaded && !outdated.has(name)))) {
       if (property.kind === "embedded" && !property.object) fillUnloaded(copy[name], own[name]);
       if (property.inversedBy && !property.mapToPk) updateOtherSide(own, property, targetsOf(own, property), targetsOf(copy, property));
@@ -217,19 +260,18 @@ function fillUnloaded(embeddable, earlier) {
 }
 
 /**
- * Gives the request's collection the items of the copy's, in its own order. If either is filtered, or the copy's may be the
- * older one, it takes only the transaction's changes.
- * @param {any} own @param {any} copy The copy's collection. @param {boolean} isConcurrent @param {(entity: any) => any} ownOf
+ * A collection that the request has loaded takes only the transaction's changes, as it would without a claim: each may have
+ * its own filter and order. But a fixed order is stored, so a change replaces all of it.
+ * @param {any} own @param {any} copy The copy's collection. @param {(entity: any) => any} ownOf
  */
-function mergeCollection(own, copy, isConcurrent, ownOf) {
+function mergeCollection(own, copy, ownOf) {
   const { property } = copy, items = copy.getItems(false);
   const collection = own[property.name] ?? copy.constructor.create(own, property.name, undefined, false);
-  const isReplaced = !collection.isInitialized() || !(isConcurrent || collection.isPartial() || copy.isPartial());
+  const isReplaced = !collection.isInitialized() || (property.fixedOrder && firstSnapshotOf.has(copy));
   if (copy.isInitialized() && !collection.isDirty() && isReplaced) {
-    const current = new Set(items), ordered = collection.isInitialized() ? collection.getItems(false) : [];
     updateOtherSide(own, property, collection.getItems(false), items);
     collection.hydrate([], false, copy.isPartial());
-    setTargets(own, property, [...new Set(ordered.filter((/** @type {any} */ item) => current.has(item))).union(current)]);
+    setTargets(own, property, items);
     return;
   }
   // set() on an unloaded collection leaves no snapshot, and replaces all items.
@@ -248,7 +290,9 @@ function mergeCollection(own, copy, isConcurrent, ownOf) {
 function updateOtherSide(entity, relation, before, after) {
   const name = relation.kind === "m:n" ? relation.inversedBy ?? relation.mappedBy : relation.inversedBy;
   const isKept = (/** @type {any} */ target) => target.__helper.__meta.properties[name] && !target[name]?.isPartial?.();
-  for (const target of new Set(before).difference(new Set(after)))
+  // MikroORM leaves an unloaded many-to-many side as it is. If it lacked the entity, adding it again would write the row twice.
+  const isUpdated = (/** @type {any} */ target) => relation.kind !== "m:n" || target[name]?.isInitialized();
+  for (const target of [...new Set(before).difference(new Set(after))].filter(isUpdated))
     if (target.__helper.__meta.properties[name]) unlink(target, target.__helper.__meta.properties[name], entity);
   for (const target of after.filter(isKept)) link(target, target.__helper.__meta.properties[name], entity);
 }
@@ -262,7 +306,7 @@ function turnIntoView(copy, own) {
   watchPrivateFields(copy, own);
   for (const property of own.__helper.__meta.hydrateProps) {
     const { name } = property;
-    if (copy[name]?.getItems && copy[name].isInitialized() && !hasSameItems(copy[name], own[name])) {
+    if (differs(copy[name], own[name])) {
       watchCollection(copy[name], own, property);
       continue;
     }
@@ -275,7 +319,6 @@ function turnIntoView(copy, own) {
       enumerable: Object.hasOwn(own, name), configurable: true,
     });
   }
-  if (copy.__helper.__reference) copy.__helper.__reference.entity = own;
   Object.setPrototypeOf(copy, Object.getPrototypeOf(own));
   Object.defineProperties(copy, {
     // The commit of an outer transaction can turn `own` into a view too.
@@ -289,10 +332,11 @@ function turnIntoView(copy, own) {
   }
 }
 
-/** @param {any} one @param {any} other */
-function hasSameItems(one, other) {
-  const items = one.getItems(false), others = other.getItems(false);
-  return items.length === others.length && items.every((/** @type {any} */ item, /** @type {number} */ at) => item === others[at]);
+/** Whether `value` is a loaded collection with other items than `other`, or another order. @param {any} value @param {any} other */
+function differs(value, other) {
+  if (!value?.getItems || !value.isInitialized()) return false;
+  const items = value.getItems(false), others = other.getItems(false);
+  return items.length !== others.length || items.some((/** @type {any} */ item, /** @type {number} */ at) => item !== others[at]);
 }
 
 /** A view keeps a collection that has its own filter or order. @param {any} collection @param {any} own @param {any} relation */
@@ -301,6 +345,11 @@ function watchCollection(collection, own, relation) {
     if (!collection.isDirty()) return;
     const before = new Set(collection.getSnapshot()), after = new Set(collection.getItems(false));
     collection.takeSnapshot();
+    if (relation.fixedOrder && relation.owner) {
+      setTargets(own, relation, [...before]);
+      own[relation.name].set([...after]);
+      return;
+    }
     // The request's collection may already show the result, and would then ignore the call.
     for (const item of before.difference(after)) {
       link(own, relation, item);

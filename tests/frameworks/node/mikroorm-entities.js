@@ -10,6 +10,14 @@ const LOCK = { name: "purchase/1", token: 7 };
 const number = { type: "integer" }, id = { ...number, primary: true }, text = { type: "text", nullable: true };
 const Account = new EntitySchema({ name: "Account", properties: { id: { type: "bigint", primary: true }, balance: number } });
 const Tag = new EntitySchema({ name: "Tag", properties: { id } });
+const Song = new EntitySchema({ name: "Song", properties: { id, albums: { kind: "m:n", entity: () => Album, mappedBy: "songs" } } });
+const Album = new EntitySchema({
+  name: "Album",
+  properties: {
+    id, notes: { ...text, lazy: true, ref: true },
+    songs: { kind: "m:n", entity: () => Song, owner: true, inversedBy: "albums", fixedOrder: true },
+  },
+});
 const Stock = new EntitySchema({ name: "Stock", properties: { shop: id, article: id, count: number } });
 const Card = new EntitySchema({
   name: "Card", discriminatorColumn: "kind", discriminatorValue: "plain", properties: { id, kind: text, cents: number },
@@ -58,7 +66,7 @@ const claimed = (request, work) => request.transactional(async (em) => {
 
 before(async () => {
   orm = await MikroORM.init({
-    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase, Tickets],
+    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase, Tickets, Song, Album],
     debug: ["query"], logger: (line) => queries.push(line),
   });
   await rival(await orm.schema.getCreateSchemaSQL());
@@ -592,10 +600,12 @@ program("a method of a returned copy can change a private field", async (request
 });
 
 program("a returned copy lacks an item that a rival has deleted", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
-  await rival("DELETE FROM line WHERE id = 2");
-  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["lines"] }));
-  assert.deepEqual([idsOf(copy.lines), idsOf(purchase.lines)], [[1], [1]]);
+  await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  await rival("DELETE FROM line WHERE id = 2; INSERT INTO line VALUES (3, 30, 1)");
+  const [copy, ...lines] = await claimed(request, async (em) => [
+    await em.findOneOrFail(Purchase, 1, { populate: ["lines"] }), ...await em.find(Line, {}),
+  ]);
+  for (const purchase of [copy, ...lines.map((line) => line.purchase)]) assert.deepEqual(idsOf(purchase.lines).toSorted(), [1, 3]);
 });
 
 program("a returned copy keeps its own order, and the changes of that collection are saved", async (request) => {
@@ -632,3 +642,46 @@ for (const isLoaded of [false, true]) {
     assert.equal(Math.max(...await Promise.all([increment(), increment(), increment()])), 103);
   });
 }
+
+const ALBUM = `TRUNCATE album, song, album_songs; INSERT INTO album VALUES (1, 'live'); INSERT INTO song VALUES (1), (2), (3);
+  INSERT INTO album_songs (album_id, song_id) VALUES (1, 1), (1, 2)`;
+const changeSongs = (request, change) => claimed(request, async (em) => {
+  const album = await em.findOneOrFail(Album, 1, { populate: ["songs"] });
+  album.songs.set(change(album.songs.getItems()));
+  return album;
+});
+
+program("an item that the transaction has removed from a two-way collection stays removed", async (request) => {
+  await rival(ALBUM);
+  assert.deepEqual(idsOf((await changeSongs(request, (songs) => songs.slice(1))).songs), [2]);
+});
+
+program("the request continues with the fixed order that the transaction has stored", async (request) => {
+  await rival(ALBUM);
+  await request.findOneOrFail(Album, 1, { populate: ["songs"] });
+  (await changeSongs(request, (songs) => songs.toReversed())).songs.add(request.getReference(Song, 3));
+  await request.flush();
+  assert.deepEqual(await stored("SELECT song_id FROM album_songs ORDER BY id"), ["2", "1", "3"]);
+});
+
+program("a lazy value that only the request has loaded stays loaded", async (request) => {
+  await rival(ALBUM);
+  const album = await request.findOneOrFail(Album, 1, { populate: ["notes"] });
+  await claimed(request, (em) => em.findOneOrFail(Album, 1));
+  assert.equal(album.notes.$, "live");
+});
+
+program("an item that the transaction only reads does not join the request's collection", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  await rival("INSERT INTO line VALUES (3, 30, 1)");
+  await claimed(request, (em) => em.find(Line, {}));
+  assert.deepEqual(idsOf(purchase.lines), [1, 2]);
+});
+
+program("an item that the transaction has removed is stored once when the request assigns it again", async (request) => {
+  await rival(ALBUM);
+  await request.findOneOrFail(Album, 1, { populate: ["songs"] });
+  wrap(await changeSongs(request, (songs) => songs.slice(1))).assign({ songs: [1] });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT song_id FROM album_songs"), ["1"]);
+});

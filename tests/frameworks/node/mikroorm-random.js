@@ -183,13 +183,13 @@ class Program {
   }
 }
 
-/** Checks that relations lead only to the objects that the manager has for their rows. */
+/** Checks that relations lead only to the objects that the manager has for their rows, or to views of them. */
 function assertClosed(request) {
   const map = request.getUnitOfWork().getIdentityMap();
   for (const entity of map.values()) {
     for (const { name } of relationsOf(entity)) {
       for (const target of entity[name]?.getItems?.(false) ?? targetsOf(entity, { name }))
-        assert.ok(map.getByEntity(target) === target, `the ${name} of ${nameOf(entity)} is another object for ${nameOf(target)}`);
+        assert.ok(map.getByEntity(target) === target.__helper.entity, `the ${name} of ${nameOf(entity)} is another object for ${nameOf(target)}`);
     }
   }
 }
