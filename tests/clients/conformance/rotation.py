@@ -11,6 +11,7 @@ import grpc
 from clients.conformance.kinds import HOUR
 from clients.conformance.runner import MINUTE, Service, main
 from rig import replace_file
+from rig.access import apply_access
 from rig.calls import lock_pb2
 
 SCENARIOS = []
@@ -121,6 +122,18 @@ def watches_that_exceed_the_rate_of_queries_together_survive_a_new_secret(s):
         while (event := watch.next("event"))["kind"] == "caught_up":
             pass
         assert event["kind"] == "granted", event
+
+
+@scenario
+def watches_that_exceed_the_rate_of_queries_together_survive_new_rights(s):
+    client, *_ = client_with_file(s)
+    watches = [caught_up_watch(s, client) for _ in range(20)]
+    rules = ["ops all *", "by-* acquire app/", f"by-file watch {s.name}/", "by-file limit queries=5"]
+    apply_access(s.service.peer_port, *rules, s.service.secrets(), cwd=s.service.dir)
+    s.client()("acquire", name=f"{s.name}/inner", wait=0).ok()
+    for watch in watches:
+        while watch.next("event")["kind"] not in ("present", "granted"):
+            pass
 
 
 @scenario
