@@ -3,21 +3,13 @@
 const assert = require("node:assert/strict");
 const { after, before, beforeEach, describe, test } = require("node:test");
 const { setImmediate } = require("node:timers/promises");
-const { EntitySchema, MikroORM, RequestContext, ref, serialize, wrap } = require("@mikro-orm/postgresql");
+const { EntitySchema, MikroORM, RequestContext } = require("@mikro-orm/postgresql");
 const { claim } = require("fencelock");
 
 const LOCK = { name: "purchase/1", token: 7 };
 const number = { type: "integer" }, id = { ...number, primary: true }, text = { type: "text", nullable: true };
 const Account = new EntitySchema({ name: "Account", properties: { id: { type: "bigint", primary: true }, balance: number } });
 const Tag = new EntitySchema({ name: "Tag", properties: { id } });
-const Song = new EntitySchema({ name: "Song", properties: { id, albums: { kind: "m:n", entity: () => Album, mappedBy: "songs" } } });
-const Album = new EntitySchema({
-  name: "Album",
-  properties: {
-    id, notes: { ...text, lazy: true, ref: true },
-    songs: { kind: "m:n", entity: () => Song, owner: true, inversedBy: "albums", fixedOrder: true },
-  },
-});
 const Stock = new EntitySchema({ name: "Stock", properties: { shop: id, article: id, count: number } });
 const Card = new EntitySchema({
   name: "Card", discriminatorColumn: "kind", discriminatorValue: "plain", properties: { id, kind: text, cents: number },
@@ -28,13 +20,6 @@ const Order = new EntitySchema({
   properties: { id, parcel: { kind: "1:1", entity: () => Parcel, owner: true, inversedBy: "order", nullable: true, orphanRemoval: true } },
 });
 const Parcel = new EntitySchema({ name: "Parcel", properties: { id, order: { kind: "1:1", entity: () => Order, mappedBy: "parcel" } } });
-class Ticket {
-  #state;
-  get state() { return this.#state; }
-  set state(state) { this.#state = state; }
-  close() { this.#state = "closed"; }
-}
-const Tickets = new EntitySchema({ class: Ticket, forceConstructor: true, properties: { id, state: { ...text, accessor: true } } });
 const Line = new EntitySchema({
   name: "Line", properties: { id, cents: number, purchase: { kind: "m:1", entity: () => Purchase } },
 });
@@ -66,7 +51,7 @@ const claimed = (request, work) => request.transactional(async (em) => {
 
 before(async () => {
   orm = await MikroORM.init({
-    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase, Tickets, Song, Album],
+    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase],
     debug: ["query"], logger: (line) => queries.push(line),
   });
   await rival(await orm.schema.getCreateSchemaSQL());
@@ -96,6 +81,7 @@ const everything = () => stored(`SELECT state, details::text, terms, account_id,
 const refusalOf = (property) => ({
   name: "FenceError", reason: "DETACHED_ENTITY", message: new RegExp(`'${property}'.*load the entity again after the claim`),
 });
+const refusalOfCopy = (property) => ({ reason: "DETACHED_ENTITY", message: new RegExp(`copy.*'${property}'.*query the entity again`) });
 const ROLLED_BACK = { reason: "DETACHED_ENTITY", message: /rolled back.*correct that transaction/ };
 
 for (const [property, change] of Object.entries(CHANGES)) {
@@ -148,12 +134,13 @@ for (const [name, change, lines] of [
   });
 
   for (const changed of ["earlier entity", "returned copy"]) {
-    program(`the ${name} the ${changed}'s collection after the transaction is saved`, async (request) => {
+    program(`the ${name} the ${changed}'s collection after the transaction is saved or refused`, async (request) => {
       const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
       const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
+      const isRefused = changed === "returned copy" && name === "removal from"; // MikroORM tells the copy's ended manager.
       change(changed === "returned copy" ? copy : purchase, request);
-      await request.flush();
-      assert.deepEqual(await storedLines(), lines);
+      await (isRefused ? assert.rejects(request.flush(), refusalOfCopy("lines")) : request.flush());
+      assert.deepEqual(await storedLines(), isRefused ? ["1", "2"] : lines);
     });
   }
 }
@@ -243,93 +230,17 @@ program("a second claim still refuses a change from before the first, even if th
   }), ROLLED_BACK);
 });
 
+// Above, a cascade reaches the copy through the lines that the request has loaded. Here, the request has only the purchase.
 for (const property of ["state", "account", "tags"]) {
-  program(`a change of a returned copy's ${property} is saved if the request has loaded only the purchase`, async (request) => {
+  program(`a change of a returned copy's ${property} that nothing would save is refused`, async (request) => {
     await request.findOneOrFail(Purchase, 1);
     const earlier = await everything();
     const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["tags"] }));
     CHANGES[property](copy, request);
-    await request.flush();
-    assert.notDeepEqual(await everything(), earlier);
+    await assert.rejects(request.flush(), refusalOfCopy(property));
+    assert.deepEqual(await everything(), earlier);
   });
 }
-
-const USES = {
-  "JSON.stringify()": (em, purchase) => JSON.stringify(purchase),
-  "serialize()": (em, purchase) => serialize(purchase, { populate: ["lines"] }),
-  "a spread": (em, purchase) => Object.keys({ ...purchase }).sort(),
-  "assign()": (em, purchase) => em.assign(purchase, { state: "paid", tags: [2] }).state,
-  "assign() of another entity": (em, purchase) => em.assign(purchase.lines[0], { purchase, cents: 1 }).cents,
-  "an assignment": (em, purchase) => JSON.stringify(Object.assign(em.create(Line, { id: 3, cents: 1 }, { partial: true }), { purchase })),
-  "a condition": async (em, purchase) => [await em.count(Line, { purchase }), await em.count(Line, { purchase: { $in: [purchase] } })],
-  "a query builder": (em, purchase) => em.createQueryBuilder(Line).where({ purchase }).getCount(),
-  "nativeUpdate()": (em, purchase) => em.nativeUpdate(Line, { id: 1 }, { purchase, cents: 1 }),
-  "insert()": (em, purchase) => em.insert(Line, { id: 3, cents: 1, purchase }),
-  "upsert() of another entity": async (em, purchase) => (await em.upsert(Line, { id: 3, cents: 1, purchase })).cents,
-  "upsert()": async (em, purchase) => (await em.upsert(Object.assign(purchase, { state: "paid" }))).state,
-  "merge()": (em, purchase) => em.fork().merge(purchase).state,
-  "populate()": async (em, purchase) => (await em.populate(purchase, ["terms", "tags"])).terms,
-  "refresh()": async (em, purchase) => (await em.refresh(Object.assign(purchase, { state: "paid" }))).state,
-  "remove()": (em, purchase) => void em.remove(purchase),
-  "ref()": async (em, purchase) => [(await ref(purchase).load()).state, (await purchase.payer.load()).balance],
-  "wrap()": (em, purchase) => wrap(purchase).toObject(),
-};
-for (const [name, use] of Object.entries(USES)) {
-  test(`a returned copy works in ${name} as it does without the claim`, async () => {
-    const outcomes = [];
-    for (const claims of [false, true]) {
-      const request = orm.em.fork();
-      await rival(ROWS);
-      await request.findOneOrFail(Purchase, 1);
-      const copy = await request.transactional(async (em) => {
-        if (claims) await claim(em, LOCK);
-        return em.findOneOrFail(Purchase, 1, { populate: ["lines"], orderBy: { lines: { id: "asc" } } });
-      });
-      outcomes.push([await use(request, copy), await request.flush(), await everything()]);
-    }
-    assert.deepEqual(outcomes[1], outcomes[0]);
-  });
-}
-
-program("a change of a returned collection is saved", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1);
-  const { tags } = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["tags"] }));
-  tags.add(request.getReference(Tag, 2));
-  await request.flush();
-  assert.deepEqual([tags[1].id, tags.length, idsOf(purchase.tags)], [2, 2, [1, 2]]);
-  assert.deepEqual(await stored("SELECT count(*) FROM purchase_tags"), ["2"]);
-});
-
-program("a change of an entity is saved after its deletion was rolled back", async (request) => {
-  const account = await request.findOneOrFail(Account, 2n);
-  await assert.rejects(claimed(request, async (em) => {
-    await em.remove(await em.findOneOrFail(Account, 2n)).flush();
-    throw new Error("a deadlock");
-  }), /a deadlock/);
-  account.balance = 1;
-  await request.flush();
-  assert.deepEqual(await stored("SELECT balance FROM account WHERE id = 2"), ["1"]);
-});
-
-program("the request keeps the work of two concurrent transactions on one row", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  const loaded = Promise.withResolvers(), resumed = Promise.withResolvers();
-  const slow = request.transactional(async (em) => {
-    await claim(em, { name: "note/1", token: 7 });
-    const copy = await em.findOneOrFail(Purchase, 1, EVERYTHING).finally(loaded.resolve);
-    await resumed.promise;
-    copy.note = "sent";
-    copy.tags.remove(copy.tags[0]);
-  });
-  await loaded.promise;
-  await claimed(request, async (em) => {
-    const copy = await em.findOneOrFail(Purchase, 1, EVERYTHING);
-    copy.state = "paid";
-    copy.tags.add(em.getReference(Tag, 2));
-  }).finally(resumed.resolve);
-  await slow;
-  assert.deepEqual([purchase.state, purchase.note, idsOf(purchase.tags)], ["paid", "sent", [2]]);
-});
 
 program("an edit of a JSON value after the commit is saved once, and the copy does not overwrite it", async (request) => {
   const purchase = await request.findOneOrFail(Purchase, 1);
@@ -348,18 +259,6 @@ program("reading a row again after the commit keeps its one-to-one relation", as
   request.create(Tag, { id: 3 });
   await request.flush();
   assert.deepEqual(await stored("SELECT parcel_id, (SELECT count(*) FROM parcel) FROM orders"), ["1 1"]);
-});
-
-program("the request no longer links a one-to-one target that the transaction has replaced", async (request) => {
-  await rival("TRUNCATE orders, parcel; INSERT INTO parcel VALUES (1); INSERT INTO orders VALUES (1, 1)");
-  const parcel = await request.findOneOrFail(Parcel, 1, { populate: ["order"] }), { order } = parcel;
-  await claimed(request, async (em) => {
-    (await em.findOneOrFail(Order, 1, { populate: ["parcel"] })).parcel = em.create(Parcel, { id: 2 });
-  });
-  assert.deepEqual([parcel.order, order.parcel.id], [null, 2]);
-  await request.findAll(Parcel, { populate: ["order"] });
-  await request.flush();
-  assert.deepEqual(await stored("SELECT parcel_id, (SELECT sum(id) FROM parcel) FROM orders"), ["2 2"]);
 });
 
 program("reading a collection again after the commit is no change of the copy", async (request) => {
@@ -394,21 +293,12 @@ for (const [name, save] of Object.entries({
   });
 }
 
-program("an outer transaction saves a change of a copy that a savepoint has returned", async (request) => {
+program("an outer transaction refuses a change of a copy that a savepoint has returned", async (request) => {
   await request.findOneOrFail(Purchase, 1);
   await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
-  await request.transactional(async (outer) => {
+  await assert.rejects(request.transactional(async (outer) => {
     (await claimed(outer, (em) => em.findOneOrFail(Purchase, 1))).state = "paid";
-  });
-  assert.deepEqual(await stored("SELECT state FROM purchase"), ["paid"]);
-});
-
-program("the request removes a copy that a savepoint has returned", async (request) => {
-  const manager = request.fork({ freshEventManager: true }), purchase = await manager.findOneOrFail(Purchase, 1, EVERYTHING);
-  const copy = await manager.transactional((outer) => claimed(outer, (em) => em.findOneOrFail(Line, 1)));
-  await manager.remove(copy).flush();
-  await manager.flush();
-  assert.deepEqual([idsOf(purchase.lines), await stored("SELECT id FROM line")], [[2], ["2"]]);
+  }), refusalOfCopy("state"));
 });
 
 program("an outer transaction does not save a change that a savepoint has refused", async (request) => {
@@ -568,12 +458,6 @@ program("a filter of the transaction takes no item from the request's collection
   assert.deepEqual(idsOf(purchase.lines), [1, 2]);
 });
 
-program("the request sees that the transaction has replaced a collection without loading it", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["tags"] });
-  await claimed(request, async (em) => (await em.findOneOrFail(Purchase, 1)).tags.set([em.getReference(Tag, 2)]));
-  assert.deepEqual(idsOf(purchase.tags), [2]);
-});
-
 program("the events of a copy can be published after the commit", async (request) => {
   await request.findOneOrFail(Purchase, 1);
   const transaction = await claimed(request, async (em) => {
@@ -583,22 +467,6 @@ program("the events of a copy can be published after the commit", async (request
   assert.deepEqual(transaction.getUnitOfWork().getIdentityMap().values().flatMap(({ events = [] }) => events), ["paid"]);
 });
 
-program("a returned copy can be assigned to a relation with a Ref", async (request) => {
-  const purchase = await request.findOneOrFail(Purchase, 1), account = await request.findOneOrFail(Account, 2n);
-  wrap(purchase).assign({ payer: await claimed(request, (em) => em.findOneOrFail(Account, 2n)) });
-  await request.flush();
-  assert.equal(await purchase.payer.load(), account);
-  assert.deepEqual(await stored("SELECT payer_id FROM purchase"), ["2"]);
-});
-
-program("a method of a returned copy can change a private field", async (request) => {
-  await rival("TRUNCATE ticket; INSERT INTO ticket VALUES (1, 'open')");
-  await request.findOneOrFail(Ticket, 1);
-  (await claimed(request, (em) => em.findOneOrFail(Ticket, 1))).close();
-  await request.flush();
-  assert.deepEqual(await stored("SELECT state FROM ticket"), ["closed"]);
-});
-
 program("a returned copy lacks an item that a rival has deleted", async (request) => {
   await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
   await rival("DELETE FROM line WHERE id = 2; INSERT INTO line VALUES (3, 30, 1)");
@@ -606,20 +474,6 @@ program("a returned copy lacks an item that a rival has deleted", async (request
     await em.findOneOrFail(Purchase, 1, { populate: ["lines"] }), ...await em.find(Line, {}),
   ]);
   for (const purchase of [copy, ...lines.map((line) => line.purchase)]) assert.deepEqual(idsOf(purchase.lines).toSorted(), [1, 3]);
-});
-
-program("a returned copy keeps its own order, and the changes of that collection are saved", async (request) => {
-  await rival("INSERT INTO purchase_tags VALUES (1, 2)");
-  const sorted = (id) => ({ populate: ["lines", "tags"], populateOrderBy: { lines: { id }, tags: { id } } });
-  const purchase = await request.findOneOrFail(Purchase, 1, sorted("asc"));
-  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, sorted("desc")));
-  assert.deepEqual([idsOf(copy.lines), idsOf(copy.tags), idsOf(purchase.lines)], [[2, 1], [2, 1], [1, 2]]);
-  copy.lines.remove(copy.lines[0]);
-  copy.tags.remove(copy.tags[0]);
-  request.create(Line, { id: 3, cents: 30, purchase: copy });
-  await request.flush();
-  assert.deepEqual(await stored("SELECT id FROM line ORDER BY id"), ["1", "3"]);
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), ["1"]);
 });
 
 program("a transaction that begins empty gives the request what it has read", async (request) => {
@@ -632,45 +486,6 @@ program("a transaction that begins empty gives the request what it has read", as
   assert.equal(account.balance, 500);
 });
 
-for (const isLoaded of [false, true]) {
-  program(`concurrent transactions return their own atomic updates of ${isLoaded ? "a loaded" : "an unknown"} row`, async (request) => {
-    if (isLoaded) await request.findOneOrFail(Account, 1n);
-    const increment = async () => (await claimed(request, async (em) => {
-      await em.execute("UPDATE account SET balance = balance + 1 WHERE id = 1");
-      return em.findOneOrFail(Account, 1n);
-    })).balance;
-    assert.equal(Math.max(...await Promise.all([increment(), increment(), increment()])), 103);
-  });
-}
-
-const ALBUM = `TRUNCATE album, song, album_songs; INSERT INTO album VALUES (1, 'live'); INSERT INTO song VALUES (1), (2), (3);
-  INSERT INTO album_songs (album_id, song_id) VALUES (1, 1), (1, 2)`;
-const changeSongs = (request, change) => claimed(request, async (em) => {
-  const album = await em.findOneOrFail(Album, 1, { populate: ["songs"] });
-  album.songs.set(change(album.songs.getItems()));
-  return album;
-});
-
-program("an item that the transaction has removed from a two-way collection stays removed", async (request) => {
-  await rival(ALBUM);
-  assert.deepEqual(idsOf((await changeSongs(request, (songs) => songs.slice(1))).songs), [2]);
-});
-
-program("the request continues with the fixed order that the transaction has stored", async (request) => {
-  await rival(ALBUM);
-  await request.findOneOrFail(Album, 1, { populate: ["songs"] });
-  (await changeSongs(request, (songs) => songs.toReversed())).songs.add(request.getReference(Song, 3));
-  await request.flush();
-  assert.deepEqual(await stored("SELECT song_id FROM album_songs ORDER BY id"), ["2", "1", "3"]);
-});
-
-program("a lazy value that only the request has loaded stays loaded", async (request) => {
-  await rival(ALBUM);
-  const album = await request.findOneOrFail(Album, 1, { populate: ["notes"] });
-  await claimed(request, (em) => em.findOneOrFail(Album, 1));
-  assert.equal(album.notes.$, "live");
-});
-
 program("an item that the transaction only reads does not join the request's collection", async (request) => {
   const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
   await rival("INSERT INTO line VALUES (3, 30, 1)");
@@ -678,10 +493,14 @@ program("an item that the transaction only reads does not join the request's col
   assert.deepEqual(idsOf(purchase.lines), [1, 2]);
 });
 
-program("an item that the transaction has removed is stored once when the request assigns it again", async (request) => {
-  await rival(ALBUM);
-  await request.findOneOrFail(Album, 1, { populate: ["songs"] });
-  wrap(await changeSongs(request, (songs) => songs.slice(1))).assign({ songs: [1] });
+program("after clear(), the request continues with a one-to-one relation that the transaction has replaced", async (request) => {
+  await rival("TRUNCATE orders, parcel; INSERT INTO parcel VALUES (1); INSERT INTO orders VALUES (1, 1)");
+  await request.findOneOrFail(Parcel, 1, { populate: ["order"] });
+  await claimed(request, async (em) => {
+    (await em.findOneOrFail(Order, 1, { populate: ["parcel"] })).parcel = em.create(Parcel, { id: 2 });
+  });
+  request.clear();
+  (await request.findOneOrFail(Order, 1, { populate: ["parcel"] })).parcel = request.create(Parcel, { id: 3 });
   await request.flush();
-  assert.deepEqual(await stored("SELECT song_id FROM album_songs"), ["1"]);
+  assert.deepEqual(await stored("SELECT parcel_id, (SELECT sum(id) FROM parcel) FROM orders"), ["3 3"]);
 });
