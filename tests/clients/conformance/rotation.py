@@ -11,7 +11,6 @@ import grpc
 from clients.conformance.kinds import HOUR
 from clients.conformance.runner import MINUTE, Service, main
 from rig import replace_file
-from rig.access import apply_access
 from rig.calls import lock_pb2
 
 SCENARIOS = []
@@ -125,18 +124,6 @@ def watches_that_exceed_the_rate_of_queries_together_survive_a_new_secret(s):
 
 
 @scenario
-def watches_that_exceed_the_rate_of_queries_together_survive_new_rights(s):
-    client, *_ = client_with_file(s)
-    watches = [caught_up_watch(s, client) for _ in range(20)]
-    rules = ["ops all *", "by-* acquire app/", f"by-file watch {s.name}/", "by-file limit queries=5"]
-    apply_access(s.service.peer_port, *rules, s.service.secrets(), cwd=s.service.dir)
-    s.client()("acquire", name=f"{s.name}/inner", wait=0).ok()
-    for watch in watches:
-        while watch.next("event")["kind"] not in ("present", "granted"):
-            pass
-
-
-@scenario
 def a_useless_file_costs_no_lock_even_at_a_reconnect(s):
     client, proxy, file, old = client_with_file(s)
     lock, expired = s.acquire(client).ok(), s.service.add_secret("by-file")
@@ -164,6 +151,37 @@ def an_unknown_secret_is_tried_seldom_until_the_cluster_knows_it(s):
     lock("release").ok()
 
 
+def start_fake_gateway(s, **methods):
+    """Returns its endpoint."""
+    gateway, certs = grpc.server(ThreadPoolExecutor(2)), s.service.dir / "certs"
+    gateway.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("fencelock.v1.LockService", methods)])
+    port = gateway.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials(
+        [((certs / "node.key").read_bytes(), (certs / "node.crt").read_bytes())]))
+    gateway.start()
+    s.callback(gateway.stop, 0)
+    return f"127.0.0.1:{port}"
+
+
+@scenario
+def a_restarted_watch_outlasts_the_rate_of_queries(s):
+    """The gateway is a fake, because a real one continues most interrupted watches by itself."""
+    calls = [("CAUGHT_UP", grpc.StatusCode.UNAVAILABLE, "WATCH_INTERRUPTED"),
+             (None, grpc.StatusCode.RESOURCE_EXHAUSTED, "RATE_LIMITED"),
+             ("PRESENT", grpc.StatusCode.PERMISSION_DENIED, "DENIED")]
+
+    def watch(_, context):
+        kind, code, reason = calls.pop(0)
+        if kind:
+            yield lock_pb2.WatchResponse(kind=kind, name=s.name, token=1, index=1).SerializeToString()
+        context.set_trailing_metadata([("fencelock-reason", reason)])
+        context.abort(code, reason)
+
+    client = s.client(endpoints=start_fake_gateway(s, Watch=grpc.unary_stream_rpc_method_handler(watch)))
+    events = client("watch", name=s.name)
+    while events.next("event")["kind"] != "present":
+        pass
+
+
 @scenario
 def a_trial_that_gets_no_answer_is_repeated_soon(s):
     """The gateway is a fake, because a real one cannot be made to fail only the trials."""
@@ -183,16 +201,11 @@ def a_trial_that_gets_no_answer_is_repeated_soon(s):
         used.append(secret_of(context))
         return b""
 
-    gateway, certs, file = grpc.server(ThreadPoolExecutor(2)), s.service.dir / "certs", s.service.dir / "for-fake"
-    gateway.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("fencelock.v1.LockService", {
-        "GetFeatures": grpc.unary_unary_rpc_method_handler(get_features),
-        "Describe": grpc.unary_unary_rpc_method_handler(describe)})])
-    port = gateway.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials(
-        [((certs / "node.key").read_bytes(), (certs / "node.crt").read_bytes())]))
-    gateway.start()
-    s.callback(gateway.stop, 0)
+    endpoint = start_fake_gateway(s, GetFeatures=grpc.unary_unary_rpc_method_handler(get_features),
+                                  Describe=grpc.unary_unary_rpc_method_handler(describe))
+    file = s.service.dir / "for-fake"
     file.write_text("old")
-    client = s.client(endpoints=f"127.0.0.1:{port}", credential=None, credential_file=file)
+    client = s.client(endpoints=endpoint, credential=None, credential_file=file)
     client("describe", name=s.name).ok()
     replace_file(file, "new")
     started = time.monotonic()
