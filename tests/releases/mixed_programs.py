@@ -14,23 +14,26 @@ import released
 BUILD = pathlib.Path(os.environ["FENCELOCK_BUILD"])
 # Tests of the release itself: they use its examples and packages as its users do.
 USERS = ["examples", "client_python", "client_node", "client_go", "client_java"]
-# The names of their cases that expect a behaviour which has changed since. Give the reason for each, and write its
-# upgrade step into CHANGELOG.md. Empty this set when you add a release.
+# The names of their cases that expect a behaviour which has changed since. Give the reason for each, and quote the
+# beginning of its upgrade step in CHANGELOG.md. Empty this set when you add a release.
 CHANGED = {
-    "anUnusableTemporaryDirectoryNamesTheOptionThatHelps",  # -Djna.tmpdir is now -Dfencelock.tmpdir
+    # -Djna.tmpdir is now -Dfencelock.tmpdir. Step: "If you use Java, the package now calls its library"
+    "anUnusableTemporaryDirectoryNamesTheOptionThatHelps",
+    # No step, because these depend on private parts of the packages:
     "aPlainThreadWaitsInTheLibraryButAForkJoinWorkerDoesNot",  # waits for the callback thread's stack to be empty
     "test_a_commit_is_not_forgotten_when_another_thread_notes_its_own_transaction",  # calls a private method
-    "test_a_future_of_a_pool_is_refused_and_cancelled_unless_it_is_done",  # it is no longer cancelled
-    # LostAfterCommit is gone
+    # The future is no longer cancelled. Step: "If a Python function under `locked()` can return an unfinished future"
+    "test_a_future_of_a_pool_is_refused_and_cancelled_unless_it_is_done",
+    # LostAfterCommit is gone. Step: "Everybody: search for `LostAfterCommit`"
     "anUnknownDetailOfAnErrorIsEmpty", "onlyALossOrAnEndedTransactionIsRetryable",
     "test_a_block_speaks_for_the_losses_in_a_group", "test_work_that_saw_no_sign_of_the_loss_has_finished",
     "test_a_release_by_the_listener_does_not_make_committed_work_repeat",
     "test_the_block_of_an_election_has_not_finished_with_an_inner_block",
     "test_work_that_asks_in_order_to_extend_its_lease_has_finished",
-    # a loss after a commit is retried only with the option
+    # A loss after a commit is retried only with the option. Step: "If you have a retry loop"
     "test_a_loop_that_stops_at_any_sign_of_the_loss_gets_lock_lost",
     "test_a_task_that_swallows_the_cancellation_gets_lock_lost",
-    # isValid() and is_valid() take no time
+    # isValid() and is_valid() take no time. Step: "If you pass a time to `is_valid()` or `isValid()`"
     "aLossDoesNotHideTheErrorOfTheWork", "workThatStopsForLackOfTimeHasNotFinished", "aLackOfTimeExcusesNoError",
     "workMayFindEnoughTimeLaterOrUseUpItsLease", "aLostLockRefusesAReentryAndCanBeLockedAgainAfterItsUnlock",
     "aLostLockIsToldAndReplaced", "aClosedClientEndsWaitsAndRefusesCalls",
@@ -38,39 +41,46 @@ CHANGED = {
     "test_it_gets_lock_lost_even_if_the_lock_lasts_until_its_release", "test_work_may_use_up_its_lease",
     "test_so_does_one_that_stops_because_too_little_time_is_left",
     "test_work_that_found_enough_time_later_gets_no_error",
-    # isHeldByCurrentThread() is gone
+    # isHeldByCurrentThread() is gone. Step: "If you call Java's `isHeldByCurrentThread()`"
     "aNestedRetryGetsNoNewTokenHoweverOftenItAsks", "askingWhetherALostLockIsHeldThrowsAndSoDoesTheUnlockThatFollows",
     "callersThatAskBeforeTheyUnlockUnwindAndTheThreadCanLockAgain", "aThreadReentersThroughAnyObjectAndKeepsItsToken",
 }
 # The same for Python, but only on today's libraries. The released package still runs these cases, which shows that
 # today's nodes accept its field `background`.
 CHANGED_IN_LIBRARIES = {
-    # background_release is gone: the upgrade step is to remove it
+    # background_release is gone. Step: "If you use background release"
     "test_a_background_release_survives_an_immediate_exit_or_freeze", "test_wrong_arguments_are_named",
     "test_a_loop_takes_grants_refusals_and_releases_itself",
 }
 # The same for Node.js, as parts of the names.
 NODE_CHANGED = [
-    "a thread that has ended", "a watch pauses and resumes",  # call koffi or private functions
-    "a released lock has no token",  # the token stays readable
-    "every option names a value of the wrong type",  # backgroundRelease is gone: the upgrade step is to remove it
-    "first used after the loss",  # the error of a plain release is not the signal's reason
-    "only errors that another attempt", "loop reports that it has stopped early",  # LostAfterCommit is gone
-    # isValid() takes no time
+    # No step, because these call koffi or private functions.
+    "a thread that has ended", "a watch pauses and resumes",
+    # The token stays readable. Step: "If you rely on an error from `token` after the release"
+    "a released lock has no token",
+    # backgroundRelease is gone. Step: "If you use background release"
+    "every option names a value of the wrong type",
+    # The error of a plain release is not the signal's reason. Step: "If you rely on an error from `token`"
+    "first used after the loss",
+    # LostAfterCommit is gone. Step: "Everybody: search for `LostAfterCommit`"
+    "only errors that another attempt", "loop reports that it has stopped early",
+    # isValid() takes no time. Step: "If you pass a time to `is_valid()` or `isValid()`"
     "a loss does not hide", "each time is in milliseconds", "lease is too short", "lease which is too short",
     "an extension does not settle", "lack of time", "find enough time later",
 ]
 # leftovers.test.js cannot load: it counts the objects of the private module relay.js, which the addon has replaced.
+# It needs no step.
 NODE_CASES = r'\"$0\"/*.test.js', rf"--test-skip-pattern='{'|'.join(NODE_CHANGED)}' \"$0/!(leftovers).test.js\""
 # The upgrade steps without which the tests for Go do not compile: a pattern, and its replacement.
 GO_STEPS = [
-    (r".*LostAfterCommit.*\n", ""),
+    (r".*LostAfterCommit.*\n", ""),  # Step: "Everybody: search for `LostAfterCommit`"
+    # Step for the next five: "If you use one of these names in Go or Java"
     (r"\.(Describe|Names)\(", r".\1(noDeadline, "),
     (r"\.(Describe|Names)Context\(", r".\1("),
     (r"lost\.WithLoss\(lost\.Loss\(\)\), ", ""),
     (r"new\(fencelock\.LockLost\)\.WithLoss\((.*)\),", r"&fencelock.LockLost{Loss: \1},"),
     (r"\.Loss\(\)", ".Loss"),
-    ("NewClientWithBackgroundRelease", "NewClient"),
+    ("NewClientWithBackgroundRelease", "NewClient"),  # Step: "If you use background release"
 ]
 TARGETS = ["examples/catalog", "examples/leader", "examples/payout_worker", "examples/permits",
            "tests/clients/go-installed", "tests/clients/java/java-tests", *interface.packages.TARGETS]

@@ -16,6 +16,7 @@ PLAYERS = "tests/fence/transactions"
 PLAY = f"{PLAYERS}/play.py", "claim"
 PYTHON, NODE = "tests/clients/python-installed", "tests/clients/node/node-installed"
 # For the tests of 0.13.0. They play another holder with a claim in autocommit, which MySQL's kit now refuses.
+# Its upgrade step in CHANGELOG.md begins with "If you call `fencelock_claim`".
 ADDITIONS = {"databases.py": """
 class Database(Database):
     def claim(self, resource, token):
