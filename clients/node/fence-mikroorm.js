@@ -4,6 +4,8 @@
 // MikroORM answers queries from the entities that it has already loaded, so a claim clears the EntityManager. It must not
 // reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
+const { copiesIn, watchCopies } = require("./fence-mikroorm-copies");
+const { changedCollections, changedProperties, entitiesOf, nameOf } = require("./fence-mikroorm-entities");
 const { FenceError } = require("./fence-stores");
 
 /**
@@ -12,27 +14,12 @@ const { FenceError } = require("./fence-stores");
  * @type {WeakMap<object, { transaction: object, recent: any[], older: WeakRef<any>[] }>}
  */
 const detachedFrom = new WeakMap();
-/**
- * The copy of an entity that the last claimed transaction has loaded, and the copy's properties at the commit. MikroORM then
- * gives the copy's values to the request's entity, and forgets the copy. But the transaction may have returned it.
- * @type {WeakMap<object, { copy: any, values: Map<string, unknown> }>}
- */
-const copyOf = new WeakMap();
 
 /** There is only one subscriber, because MikroORM cannot remove any, and ignores one that it already has. */
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any }} */ { em }) {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
-    for (const entity of entitiesOf(em)) if (copyOf.has(entity)) restoreDiscriminator(entity);
-  },
-  // Only now does the unit of work know which entities it saves.
-  onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
-    const changeSets = new Map(uow.getChangeSets().map((/** @type {any} */ changeSet) => [changeSet.entity, changeSet]));
-    for (const entity of entitiesOf(em).filter((entity) => copyOf.has(entity))) {
-      refuseChangedCopy(em, entity, changeSets);
-      if (!entity.__helper.__initialized) writeOnlyChanges(em, changeSets.get(entity));
-    }
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
   // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
@@ -40,89 +27,9 @@ const SUBSCRIBER = {
     refuseChanges(em, changesOf);
   },
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
-    const requests = new Set();
-    for (const entity of detachedFrom.get(em)?.recent ?? []) {
-      const copy = em.getUnitOfWork(false).getIdentityMap().getByEntity(entity), request = entity.__helper.__em;
-      if (copy?.__helper.__em !== em || !request || request === em) continue;
-      const { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } = entity.__helper;
-      if (!isLoaded && snapshot) delete snapshot[meta.root.discriminatorColumn]; // With it, a reference always counts as changed.
-      copyOf.set(entity, { copy, values: valuesOf(copy) });
-      request.getEventManager().registerSubscriber(SUBSCRIBER);
-      requests.add(request);
-    }
-    for (const request of requests) for (const entity of entitiesOf(em)) linkOneToOnes(request, entity);
+    watchCopies(em, detachedFrom.get(em)?.recent ?? []);
   },
 };
-
-/**
- * The commit leaves the request's entities linked to copies. If a query then replaces a copy in a two-way one-to-one relation,
- * MikroORM regards that as a change, and clears the foreign key. So link the request's own objects.
- * @param {any} request @param {any} loaded An entity that the transaction has loaded.
- */
-function linkOneToOnes(request, loaded) {
-  const map = request.getUnitOfWork(false).getIdentityMap(), helper = map.getByEntity(loaded)?.__helper;
-  for (const { name, kind, ref } of helper?.__meta.bidirectionalRelations ?? []) {
-    const related = helper.__data[name]?.unwrap?.() ?? helper.__data[name];
-    const own = kind === "1:1" && related?.__helper && map.getByEntity(related);
-    if (own && own !== related) helper.__data[name] = ref ? own.__helper.toReference() : own;
-  }
-}
-
-/**
- * Leaves out collections, and two-way one-to-one relations, which MikroORM itself changes when it loads their other side.
- * @param {any} entity @returns {Map<string, unknown>}
- */
-function valuesOf(entity) {
-  const /** @type {{ name: string, kind: string }[]} */ properties = entity.__helper.__meta.hydrateProps;
-  const twoWay = new Set(entity.__helper.__meta.bidirectionalRelations);
-  const kept = properties.filter((property) => !entity[property.name]?.getItems && !(property.kind === "1:1" && twoWay.has(property)));
-  return new Map(kept.map(({ name }) => [name, entity[name]]));
-}
-
-/**
- * Refuses a flush that would ignore a change of the entity's copy. Saving both objects would let one overwrite the other.
- * An edit inside an object, such as a JSON value, is not lost, because the entity has the same object.
- * @param {any} manager @param {any} entity @param {Map<any, any>} changeSets
- */
-function refuseChangedCopy(manager, entity, changeSets) {
-  const { copy, values } = /** @type {{ copy: any, values: Map<string, unknown> }} */ (copyOf.get(entity));
-  const isReached = manager.getUnitOfWork(false).getPersistStack().has(copy) || changeSets.has(copy);
-  const isAssigned = (/** @type {string} */ name) => !Object.is(copy[name], values.get(name)) && copy[name] !== entity[name];
-  const unsaved = !isReached && changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
-  const property = unsaved.find(isAssigned) ??
-    changedCollections(copy).find((name) => (copy[name].property.owner ? !isReached : isIgnored(copy[name], entity, changeSets)));
-  if (!property) return;
-  throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' would not ` +
-    "be saved: query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
-}
-
-/**
- * Whether the flush ignores a change of an inverse collection, which is saved through its items.
- * @param {any} collection @param {any} entity The request's entity, whose copy has the collection. @param {Map<any, any>} changeSets
- */
-function isIgnored(collection, entity, changeSets) {
-  const { kind, mappedBy } = collection.property;
-  const items = new Set(collection.getItems(false)), before = new Set(collection.getSnapshot());
-  // MikroORM itself removes an item that a query links to the request's entity. A deleted item has no snapshot.
-  const isLeft = (/** @type {any} */ item) => item.__helper.__originalEntityData && (item[mappedBy]?.unwrap?.() ?? item[mappedBy]) !== entity;
-  return kind === "1:m" && [...items.difference(before), ...[...before.difference(items)].filter(isLeft)].some((item) => !changeSets.has(item));
-}
-
-/** Undoes what afterTransactionCommit() does to a reference, once that is loaded. @param {any} entity */
-function restoreDiscriminator({ __helper: { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } }) {
-  if (isLoaded && snapshot && meta.root.discriminatorColumn) snapshot[meta.root.discriminatorColumn] ??= meta.discriminatorValue;
-}
-
-/**
- * A commit fills an unloaded reference with its copy's values. MikroORM would write them all, although they may be outdated.
- * @param {any} manager @param {any} changeSet
- */
-function writeOnlyChanges(manager, changeSet) {
-  if (changeSet?.type !== "update") return;
-  const changed = changedProperties(manager, changeSet.entity);
-  if (changed.length === 0) return;
-  for (const name of Object.keys(changeSet.payload)) if (!changed.includes(name)) delete changeSet.payload[name];
-}
 
 /**
  * Returns the transaction of the EntityManager. It refuses unflushed changes, which clear() would drop.
@@ -232,44 +139,9 @@ function rolledBackFor(entity) {
   { reason: "DETACHED_ENTITY" });
 }
 
-/** @param {any} entity */
-function nameOf({ __helper: helper }) {
-  return `${helper.__meta.className} ${helper.getSerializedPrimaryKey()}`;
-}
-
-/**
- * Compares the entity with MikroORM's own snapshot, which it matched at the claim. A snapshot of ours would also show
- * what a concurrent transaction of the request has committed.
- * @param {any} manager @param {any} entity @returns {string[]}
- */
-function changedProperties(manager, entity) {
-  const { __meta: meta, __originalEntityData: snapshot } = entity.__helper, comparator = manager.getComparator();
-  if (!snapshot || meta.readonly) return []; // A deleted entity has no snapshot.
-  // The snapshot of an unloaded reference lacks the discriminator, and may have its key in another form.
-  return Object.keys(comparator.diffEntities(meta.class, snapshot, comparator.prepareEntity(entity)))
-    .filter((name) => name !== meta.root.discriminatorColumn && !meta.primaryKeys.includes(name));
-}
-
 /** Returns the names of the changed properties and collections. @param {any} manager @param {any} entity */
 function changesOf(manager, entity) {
   return [...changedProperties(manager, entity), ...changedCollections(entity)];
-}
-
-/** @param {any} entity */
-function changedCollections(entity) {
-  /** @type {{ name: string }[]} */
-  const relations = entity.__helper.__managed ? entity.__helper.__meta.relations : [];
-  return relations.map(({ name }) => name).filter((name) => entity[name]?.getItems && entity[name].isDirty());
-}
-
-/** @param {any} manager @returns {any[]} */
-function entitiesOf(manager) {
-  return manager.getUnitOfWork().getIdentityMap().values();
-}
-
-/** @param {any} manager */
-function copiesIn(manager) {
-  return entitiesOf(manager).flatMap((entity) => copyOf.get(entity)?.copy ?? []);
 }
 
 /** @param {any} manager */

@@ -1,0 +1,34 @@
+"use strict";
+// Reads the state that MikroORM keeps for an entity.
+
+/** @param {any} entity */
+function nameOf({ __helper: helper }) {
+  return `${helper.__meta.className} ${helper.getSerializedPrimaryKey()}`;
+}
+
+/**
+ * Compares the entity with MikroORM's own snapshot, which it matched at the claim. A snapshot of ours would also show
+ * what a concurrent transaction of the request has committed.
+ * @param {any} manager @param {any} entity @returns {string[]}
+ */
+function changedProperties(manager, entity) {
+  const { __meta: meta, __originalEntityData: snapshot } = entity.__helper, comparator = manager.getComparator();
+  if (!snapshot || meta.readonly) return []; // A deleted entity has no snapshot.
+  // The snapshot of an unloaded reference lacks the discriminator, and may have its key in another form.
+  return Object.keys(comparator.diffEntities(meta.class, snapshot, comparator.prepareEntity(entity)))
+    .filter((name) => name !== meta.root.discriminatorColumn && !meta.primaryKeys.includes(name));
+}
+
+/** @param {any} entity */
+function changedCollections(entity) {
+  /** @type {{ name: string }[]} */
+  const relations = entity.__helper.__managed ? entity.__helper.__meta.relations : [];
+  return relations.map(({ name }) => name).filter((name) => entity[name]?.getItems && entity[name].isDirty());
+}
+
+/** @param {any} manager @returns {any[]} */
+function entitiesOf(manager) {
+  return manager.getUnitOfWork().getIdentityMap().values();
+}
+
+module.exports = { changedCollections, changedProperties, entitiesOf, nameOf };
