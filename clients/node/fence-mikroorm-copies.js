@@ -1,42 +1,127 @@
 "use strict";
-// Protects a request after the commit of a claimed MikroORM transaction, which has loaded copies of the request's entities.
-const { changedCollections, changedProperties, entitiesOf, nameOf } = require("./fence-mikroorm-entities");
+// Protects a request after the commit of a claimed MikroORM transaction that has loaded copies of the request's entities.
+//
+// MikroORM gives each copy's values to the request's entity, and forgets the copy. But the transaction may have returned the
+// copy, and relations still lead to it, so the row has two objects until em.clear(). MikroORM keeps both sides of a relation
+// in step for only one of them. With two, a flush can clear a foreign key, keep an orphan, or insert a deleted row again.
+// So the request may change its own entities and create new ones, but its flush refuses what depends on both objects.
+const { changedCollections, changedProperties, entitiesOf, nameOf, targetsOf } = require("./fence-mikroorm-entities");
 const { FenceError } = require("./fence-stores");
 
 /**
- * The copy of an entity that the last claimed transaction has loaded, and the copy's properties at the commit. MikroORM then
- * gives the copy's values to the request's entity, and forgets the copy. But the transaction may have returned it.
- * @type {WeakMap<object, { copy: any, values: Map<string, unknown> }>}
+ * The copies of each entity of a request. A manager can run any number of transactions, so only the last copy is kept alive.
+ * @type {WeakMap<object, { last: any, older: WeakRef<any>[] }>}
  */
-const copyOf = new WeakMap();
+const copiesFrom = new WeakMap();
+
+/** The properties of each copy at its commit. @type {WeakMap<object, Map<string, unknown>>} */
+const valuesAtCommit = new WeakMap();
+
+/**
+ * The root types that each claimed transaction has written, and the names of the rows that it has deleted.
+ * @type {WeakMap<object, { types: Set<object>, deletedRows: Set<string> }>}
+ */
+const writesOf = new WeakMap();
+
+/** The entities that were deleted after a claim. @type {WeakSet<object>} */
+const deleted = new WeakSet();
 
 const SUBSCRIBER = {
-  beforeFlush(/** @type {{ em: any }} */ { em }) {
-    for (const entity of entitiesOf(em)) if (copyOf.has(entity)) restoreDiscriminator(entity);
+  beforeFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
+    const doubled = doubledIn(em);
+    for (const entity of doubled) restoreDiscriminator(entity);
+    // A cascade from a copy can cancel a removal, which then has no change set.
+    refuseRemovals(doubled, uow.getRemoveStack());
   },
   // Only now does the unit of work know which entities it saves.
   onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
+    const doubled = doubledIn(em);
+    if (doubled.length === 0) return;
     const changeSets = new Map(uow.getChangeSets().map((/** @type {any} */ changeSet) => [changeSet.entity, changeSet]));
-    for (const entity of entitiesOf(em).filter((entity) => copyOf.has(entity))) {
-      refuseChangedCopy(em, entity, changeSets);
+    for (const entity of doubled) {
+      for (const copy of copiesOf(entity)) refuseChangedCopy(em, entity, copy, changeSets);
       if (!entity.__helper.__initialized) writeOnlyChanges(em, changeSets.get(entity));
     }
+    refuseRemovals(doubled, new Set(changeSets.keys().filter((entity) => changeSets.get(entity).type.startsWith("delete"))));
+    refuseBrokenLinks(doubled, changeSets);
+  },
+  afterFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
+    const map = em.getUnitOfWork(false).getIdentityMap();
+    for (const { entity: saved } of uow.getChangeSets())
+      if (valuesAtCommit.has(saved) && map.getByEntity(saved)) takeColumns(map.getByEntity(saved), saved);
+  },
+  // An outer transaction passes such entities on to its own request.
+  afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
+    for (const entity of doubledIn(em)) entity.__helper.__em?.getEventManager().registerSubscriber(SUBSCRIBER);
   },
 };
 
-/** @param {any} em The manager of a transaction that has committed. @param {any[]} earlier The entities that its claims have detached. */
-function watchCopies(em, earlier) {
-  const requests = new Set();
-  for (const entity of earlier) {
-    const copy = em.getUnitOfWork(false).getIdentityMap().getByEntity(entity), request = entity.__helper.__em;
-    if (copy?.__helper.__em !== em || !request || request === em) continue;
-    const { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } = entity.__helper;
-    if (!isLoaded && snapshot) delete snapshot[meta.root.discriminatorColumn]; // With it, a reference always counts as changed.
-    copyOf.set(entity, { copy, values: valuesOf(copy) });
-    request.getEventManager().registerSubscriber(SUBSCRIBER);
-    requests.add(request);
+/** Notes what a flush of a claimed transaction writes. @param {any} manager */
+function noteWrites(manager) {
+  const unit = manager.getUnitOfWork(false);
+  const { types, deletedRows } = writesOf.getOrInsert(manager, { types: new Set(), deletedRows: new Set() });
+  for (const { entity, type } of unit.getChangeSets()) {
+    types.add(entity.__helper.__meta.root);
+    if (!type.startsWith("delete")) continue;
+    deleted.add(entity);
+    deletedRows.add(nameOf(entity));
   }
-  for (const request of requests) for (const entity of entitiesOf(em)) linkOneToOnes(request, entity);
+  for (const { owner, property } of unit.getCollectionUpdates()) types.add(owner.__helper.__meta.root).add(property.targetMeta.root);
+}
+
+/**
+ * The commit does not give the request what the transaction itself has loaded before its claim. Give it references to those
+ * rows, so that such an entity becomes a copy, and is watched like any other.
+ * @param {any} manager The manager of a claimed transaction, after a flush. @param {any[]} detached
+ */
+function prepareCommit(manager, detached) {
+  const map = manager.getUnitOfWork(false).getIdentityMap();
+  for (const entity of loadedBy(manager, detached).filter((entity) => !map.getByEntity(entity)))
+    manager.getReference(entity.constructor, entity.__helper.getPrimaryKey(), { schema: entity.__helper.__schema });
+}
+
+/** @param {any} manager @param {any[]} detached */
+function loadedBy(manager, detached) {
+  const deletedRows = writesOf.get(manager)?.deletedRows;
+  const isLoaded = (/** @type {any} */ { __helper: helper }) => helper.__em === manager && helper.__managed && helper.__initialized;
+  return detached.filter((entity) => isLoaded(entity) && !deletedRows?.has(nameOf(entity)));
+}
+
+/** @param {any} manager The manager of a claimed transaction that has committed. @param {any[]} detached */
+function watchCopies(manager, detached) {
+  // MikroORM shows the manager that has begun a transaction only as the owner of entities.
+  const request = [...entitiesOf(manager), ...detached].map(({ __helper }) => __helper.__em).find((owner) => owner && owner !== manager);
+  if (!request) return;
+  const map = request.getUnitOfWork(false).getIdentityMap();
+  const copies = [...loadedBy(manager, detached), ...entitiesOf(manager)].filter((copy) => (map.getByEntity(copy) ?? copy) !== copy);
+  if (copies.length === 0) return;
+  for (const copy of copies) {
+    const entity = map.getByEntity(copy);
+    if (!entity.__helper.__initialized) trimSnapshot(manager, entity);
+    copiesFrom.set(entity, { last: copy, older: copiesOf(entity).map((older) => new WeakRef(older)) });
+    valuesAtCommit.set(copy, valuesOf(copy));
+    expireCollections(entity, writesOf.get(manager)?.types);
+  }
+  for (const entity of entitiesOf(manager)) linkOneToOnes(request, entity);
+  request.getEventManager().registerSubscriber(SUBSCRIBER);
+}
+
+/**
+ * The commit does not give a copy's items to the entity's collection, and MikroORM never loads a collection twice. So make the
+ * next query that populates it load it again. Until then it keeps its items.
+ * @param {any} entity @param {Set<object> | undefined} writtenTypes
+ */
+function expireCollections(entity, writtenTypes) {
+  for (const { name, targetMeta } of entity.__helper.__meta.relations) {
+    const collection = entity[name];
+    if (!collection?.getItems || !collection.isInitialized() || !writtenTypes?.has(targetMeta.root)) continue;
+    collection.isInitialized = (fully = false) => !fully || collection.isDirty();
+    collection.hydrate = (/** @type {unknown[]} */ ...parameters) => {
+      delete collection.isInitialized;
+      delete collection.hydrate;
+      collection.hydrate(...parameters);
+    };
+  }
 }
 
 /**
@@ -54,31 +139,49 @@ function linkOneToOnes(request, loaded) {
 }
 
 /**
- * Leaves out collections, and two-way one-to-one relations, which MikroORM itself changes when it loads their other side.
+ * Leaves out collections, and the inverse sides of one-to-one relations, which are saved through their owners.
  * @param {any} entity @returns {Map<string, unknown>}
  */
 function valuesOf(entity) {
-  const /** @type {{ name: string, kind: string }[]} */ properties = entity.__helper.__meta.hydrateProps;
-  const twoWay = new Set(entity.__helper.__meta.bidirectionalRelations);
-  const kept = properties.filter((property) => !entity[property.name]?.getItems && !(property.kind === "1:1" && twoWay.has(property)));
+  const /** @type {{ name: string, mappedBy?: string }[]} */ properties = entity.__helper.__meta.hydrateProps;
+  const kept = properties.filter(({ name, mappedBy }) => !entity[name]?.getItems && !mappedBy);
   return new Map(kept.map(({ name }) => [name, entity[name]]));
 }
 
 /**
- * Refuses a flush that would ignore a change of the entity's copy. Saving both objects would let one overwrite the other.
- * An edit inside an object, such as a JSON value, is not lost, because the entity has the same object.
- * @param {any} manager @param {any} entity @param {Map<any, any>} changeSets
+ * MikroORM saves a change of a copy only if persist() or a cascade reaches the copy. Refuses the change otherwise, and also if it
+ * would overwrite a change of the entity. An edit inside an object, such as a JSON value, is not lost, because the entity has
+ * the same object.
+ * @param {any} manager @param {any} entity @param {any} copy @param {Map<any, any>} changeSets
  */
-function refuseChangedCopy(manager, entity, changeSets) {
-  const { copy, values } = /** @type {{ copy: any, values: Map<string, unknown> }} */ (copyOf.get(entity));
+function refuseChangedCopy(manager, entity, copy, changeSets) {
+  const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy));
   const isReached = manager.getUnitOfWork(false).getPersistStack().has(copy) || changeSets.has(copy);
-  const isAssigned = (/** @type {string} */ name) => !Object.is(copy[name], values.get(name)) && copy[name] !== entity[name];
-  const unsaved = !isReached && changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
-  const property = unsaved.find(isAssigned) ??
+  const isAssigned = (/** @type {any} */ object, /** @type {string} */ name) => !Object.is(object[name], values.get(name));
+  const isLinked = (/** @type {string} */ name) => copy[name]?.__helper && copy[name] === entity[name]; // A query does that.
+  const isSaved = (/** @type {string} */ name) => isReached && isColumn(copy, name) && !isAssigned(entity, name);
+  const candidates = changeSets.has(copy) || changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
+  const property = candidates.find((name) => isAssigned(copy, name) && !isLinked(name) && !isSaved(name)) ??
     changedCollections(copy).find((name) => (copy[name].property.owner ? !isReached : isIgnored(copy[name], entity, changeSets)));
   if (!property) return;
-  throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' would not ` +
+  throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' cannot ` +
     "be saved: query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
+}
+
+/** @param {any} entity @param {string} name */
+function isColumn(entity, name) {
+  return entity.__helper.__meta.properties[name].kind === "scalar";
+}
+
+/** Gives the entity what a flush has saved through its copy, because queries return the entity. @param {any} entity @param {any} copy */
+function takeColumns(entity, copy) {
+  const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy)), snapshot = entity.__helper.__originalEntityData;
+  for (const [name, value] of values) {
+    if (!snapshot || !isColumn(copy, name) || Object.is(copy[name], value)) continue;
+    entity[name] = copy[name];
+    snapshot[name] = copy.__helper.__originalEntityData[name];
+    values.set(name, copy[name]);
+  }
 }
 
 /**
@@ -93,7 +196,50 @@ function isIgnored(collection, entity, changeSets) {
   return kind === "1:m" && [...items.difference(before), ...[...before.difference(items)].filter(isLeft)].some((item) => !changeSets.has(item));
 }
 
-/** Undoes what watchCopies() does to a reference, once that is loaded. @param {any} entity */
+/**
+ * Refuses to delete a row that has two objects, or to which a copy leads. A cascade from the object that remains would insert it again.
+ * @param {any[]} doubled @param {Set<any>} removed
+ */
+function refuseRemovals(doubled, removed) {
+  if (removed.size === 0) return;
+  const copies = doubled.flatMap(copiesOf);
+  const culprit = [...doubled, ...copies, ...copies.flatMap(targetsOf)].find((entity) => removed.has(entity));
+  if (culprit) throw unsafeWrite(`delete ${nameOf(culprit)}`);
+}
+
+/**
+ * Refuses the writes that MikroORM itself derives from a link to the wrong object. If a query replaces such a link in a two-way
+ * one-to-one relation, it clears the foreign key. Nothing tells that from a change by the application.
+ * @param {any[]} doubled @param {Map<any, any>} changeSets
+ */
+function refuseBrokenLinks(doubled, changeSets) {
+  const objects = [...doubled, ...doubled.flatMap(copiesOf)], involved = new Set([...objects, ...objects.flatMap(targetsOf)]);
+  for (const [entity, { type, payload }] of changeSets) {
+    const isWritten = (/** @type {any} */ { name, kind, owner }) => kind === "1:1" && owner && name in payload;
+    const oneToOne = type.startsWith("update") && involved.has(entity) && entity.__helper.__meta.bidirectionalRelations.find(isWritten);
+    if (oneToOne) throw unsafeWrite(`change '${oneToOne.name}' of ${nameOf(entity)}`);
+    if (type === "create" && deleted.has(entity)) throw unsafeWrite(`insert the deleted ${nameOf(entity)} again`);
+  }
+}
+
+/** @param {string} write */
+function unsafeWrite(write) {
+  return new FenceError(`this flush would ${write}, which is unsafe because a claimed transaction has left two objects for one ` +
+    "row: call em.clear() after that transaction, and query the entities again", { reason: "DETACHED_ENTITY" });
+}
+
+/**
+ * A commit gives an unloaded reference its copy's snapshot. If that has a key that MikroORM does not compare, such as the
+ * version, the reference always counts as changed, and each flush writes its values back.
+ * @param {any} manager @param {any} reference
+ */
+function trimSnapshot(manager, reference) {
+  const { __meta: meta, __originalEntityData: snapshot = {} } = reference.__helper;
+  const compared = manager.getComparator().prepareEntity(reference);
+  for (const key of Object.keys(snapshot)) if (!(key in compared) || key === meta.root.discriminatorColumn) delete snapshot[key];
+}
+
+/** Undoes what trimSnapshot() does to a reference, once that is loaded. @param {any} entity */
 function restoreDiscriminator({ __helper: { __meta: meta, __initialized: isLoaded, __originalEntityData: snapshot } }) {
   if (isLoaded && snapshot && meta.root.discriminatorColumn) snapshot[meta.root.discriminatorColumn] ??= meta.discriminatorValue;
 }
@@ -109,9 +255,20 @@ function writeOnlyChanges(manager, changeSet) {
   for (const name of Object.keys(changeSet.payload)) if (!changed.includes(name)) delete changeSet.payload[name];
 }
 
-/** @param {any} manager */
-function copiesIn(manager) {
-  return entitiesOf(manager).flatMap((entity) => copyOf.get(entity)?.copy ?? []);
+/** @param {any} entity @returns {any[]} */
+function copiesOf(entity) {
+  const copies = copiesFrom.get(entity);
+  return copies ? [copies.last, ...copies.older.flatMap((reference) => reference.deref() ?? [])] : [];
 }
 
-module.exports = { copiesIn, watchCopies };
+/** Returns the manager's entities that have a copy. @param {any} manager */
+function doubledIn(manager) {
+  return entitiesOf(manager).filter((entity) => copiesFrom.has(entity));
+}
+
+/** @param {any} manager */
+function copiesIn(manager) {
+  return doubledIn(manager).flatMap(copiesOf);
+}
+
+module.exports = { copiesIn, noteWrites, prepareCommit, watchCopies };

@@ -26,9 +26,17 @@ function changedCollections(entity) {
   return relations.map(({ name }) => name).filter((name) => entity[name]?.getItems && entity[name].isDirty());
 }
 
+/** Returns the objects to which the entity's relations lead. @param {any} entity @returns {any[]} */
+function targetsOf(entity) {
+  /** @type {{ name: string }[]} */
+  const relations = entity.__helper.__meta.relations;
+  const values = relations.flatMap(({ name }) => entity[name]?.getItems?.(false) ?? [entity[name]?.unwrap?.() ?? entity[name]]);
+  return values.filter((value) => value?.__helper);
+}
+
 /** @param {any} manager @returns {any[]} */
 function entitiesOf(manager) {
   return manager.getUnitOfWork().getIdentityMap().values();
 }
 
-module.exports = { changedCollections, changedProperties, entitiesOf, nameOf };
+module.exports = { changedCollections, changedProperties, entitiesOf, nameOf, targetsOf };

@@ -4,8 +4,8 @@
 // MikroORM answers queries from the entities that it has already loaded, so a claim clears the EntityManager. It must not
 // reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
-const { copiesIn, watchCopies } = require("./fence-mikroorm-copies");
-const { changedCollections, changedProperties, entitiesOf, nameOf } = require("./fence-mikroorm-entities");
+const { copiesIn, noteWrites, prepareCommit, watchCopies } = require("./fence-mikroorm-copies");
+const { changedCollections, changedProperties, entitiesOf, nameOf, targetsOf } = require("./fence-mikroorm-entities");
 const { FenceError } = require("./fence-stores");
 
 /**
@@ -21,10 +21,15 @@ const SUBSCRIBER = {
     // Check before the flush too, because a cascade could write a value that was computed from an outdated one.
     refuseChanges(em, changedProperties);
   },
+  onFlush(/** @type {{ em: any }} */ { em }) {
+    noteWrites(em);
+  },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
   // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
   afterFlush(/** @type {{ em: any }} */ { em }) {
     refuseChanges(em, changesOf);
+    const detached = detachedFrom.get(em);
+    if (detached && detached.transaction === em.getTransactionContext()) prepareCommit(em, detached.recent);
   },
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
     watchCopies(em, detachedFrom.get(em)?.recent ?? []);
@@ -59,7 +64,10 @@ function hasUnflushedChanges(manager) {
     entity.__helper.__originalEntityData = snapshots.get(entity);
     unit.getPersistStack().add(entity);
   }
-  return unit.getChangeSets().length > 0 || unit.getCollectionUpdates().length > 0;
+  // MikroORM reports the discriminator as changed once a query has loaded a reference to a subclass.
+  const isChange = (/** @type {any} */ { type, payload, meta }) =>
+    type !== "update" || Object.keys(payload).join() !== meta.root.discriminatorColumn;
+  return unit.getChangeSets().some(isChange) || unit.getCollectionUpdates().length > 0;
 }
 
 /** Clears the manager, and makes its flushes refuse changes of the entities that it had. @param {any} given */
@@ -99,11 +107,8 @@ function refuseChanges(manager, findChanges) {
 function withRelated(entities, manager) {
   const found = new Set(entities);
   for (const owner of found) {
-    const { __em: request, __meta: meta } = owner.__helper;
-    for (const { name } of request === manager ? [] : meta.relations) {
-      const related = owner[name]?.getItems?.(false) ?? [owner[name]?.unwrap?.() ?? owner[name]];
-      for (const entity of related) if (request && entity?.__helper?.__em === request) found.add(entity);
-    }
+    const request = owner.__helper.__em;
+    if (request && request !== manager) for (const entity of targetsOf(owner)) if (entity.__helper.__em === request) found.add(entity);
   }
   return [...found];
 }

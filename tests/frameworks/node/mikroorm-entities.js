@@ -19,7 +19,9 @@ const Order = new EntitySchema({
   name: "Order", tableName: "orders",
   properties: { id, parcel: { kind: "1:1", entity: () => Parcel, owner: true, inversedBy: "order", nullable: true, orphanRemoval: true } },
 });
-const Parcel = new EntitySchema({ name: "Parcel", properties: { id, order: { kind: "1:1", entity: () => Order, mappedBy: "parcel" } } });
+const Parcel = new EntitySchema({
+  name: "Parcel", properties: { id, weight: { ...number, default: 5 }, order: { kind: "1:1", entity: () => Order, mappedBy: "parcel" } },
+});
 const Line = new EntitySchema({
   name: "Line", properties: { id, cents: number, purchase: { kind: "m:1", entity: () => Purchase } },
 });
@@ -82,6 +84,7 @@ const refusalOf = (property) => ({
   name: "FenceError", reason: "DETACHED_ENTITY", message: new RegExp(`'${property}'.*load the entity again after the claim`),
 });
 const refusalOfCopy = (property) => ({ reason: "DETACHED_ENTITY", message: new RegExp(`copy.*'${property}'.*query the entity again`) });
+const unsafeTo = (write) => ({ reason: "DETACHED_ENTITY", message: new RegExp(`would ${write}.*call em.clear\\(\\)`) });
 const ROLLED_BACK = { reason: "DETACHED_ENTITY", message: /rolled back.*correct that transaction/ };
 
 for (const [property, change] of Object.entries(CHANGES)) {
@@ -106,7 +109,8 @@ for (const [property, change] of Object.entries(CHANGES)) {
     assert.notDeepEqual(await everything(), earlier);
   });
 
-  for (const changed of ["earlier entity", "returned copy"]) {
+  // The request's entity would keep its account, so that change of a copy is refused (see below).
+  for (const changed of property === "account" ? ["earlier entity"] : ["earlier entity", "returned copy"]) {
     program(`a change of the ${changed}'s ${property} after the transaction is saved by the request`, async (request) => {
       const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING), earlier = await everything();
       const copy = await claimed(request, (em) => {
@@ -137,9 +141,9 @@ for (const [name, change, lines] of [
     program(`the ${name} the ${changed}'s collection after the transaction is saved or refused`, async (request) => {
       const purchase = await request.findOneOrFail(Purchase, 1, EVERYTHING);
       const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
-      const isRefused = changed === "returned copy" && name === "removal from"; // MikroORM tells the copy's ended manager.
+      const isRefused = name === "removal from", refusal = changed === "returned copy" ? refusalOfCopy("lines") : unsafeTo("delete Line 1");
       change(changed === "returned copy" ? copy : purchase, request);
-      await (isRefused ? assert.rejects(request.flush(), refusalOfCopy("lines")) : request.flush());
+      await (isRefused ? assert.rejects(request.flush(), refusal) : request.flush());
       assert.deepEqual(await storedLines(), isRefused ? ["1", "2"] : lines);
     });
   }
@@ -503,4 +507,85 @@ program("after clear(), the request continues with a one-to-one relation that th
   (await request.findOneOrFail(Order, 1, { populate: ["parcel"] })).parcel = request.create(Parcel, { id: 3 });
   await request.flush();
   assert.deepEqual(await stored("SELECT parcel_id, (SELECT sum(id) FROM parcel) FROM orders"), ["3 3"]);
+});
+
+program("a change of an entity that the transaction has loaded before its claim is refused after the commit", async (request) => {
+  const account = await request.transactional(async (em) => {
+    const loaded = await em.findOneOrFail(Account, 1n);
+    await claim(em, LOCK);
+    await em.execute("UPDATE account SET balance = 70 WHERE id = 1");
+    return loaded;
+  });
+  assert.equal((await request.findOneOrFail(Account, 1n)).balance, 70);
+  account.balance = 0;
+  await assert.rejects(request.flush(), refusalOfCopy("balance"));
+});
+
+program("a row that the transaction has loaded before its claim, and then deleted, can be created again", async (request) => {
+  await request.transactional(async (em) => {
+    await em.findOneOrFail(Tag, 2);
+    await claim(em, LOCK);
+    em.remove(await em.findOneOrFail(Tag, 2));
+  });
+  request.create(Tag, { id: 2 });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT id FROM tag ORDER BY id"), ["1", "2"]);
+});
+
+program("a query after the commit finds the item that the transaction has added", async (request) => {
+  await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  await claimed(request, async (em) => { em.create(Line, { id: 3, cents: 30, purchase: await em.findOneOrFail(Purchase, 1) }); });
+  const { lines } = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  assert.deepEqual(idsOf(lines).toSorted(), [1, 2, 3]);
+  queries = [];
+  await lines.load();
+  assert.deepEqual(queries, []);
+});
+
+program("a query shows the change that was saved through a copy, and the copy cannot overwrite a later one", async (request) => {
+  await request.findOneOrFail(Account, 1n);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Account, 1n));
+  copy.balance -= 10;
+  await request.persist(copy).flush();
+  (await request.findOneOrFail(Account, 1n)).balance -= 10;
+  await request.flush();
+  copy.balance -= 10;
+  await assert.rejects(request.persist(copy).flush(), refusalOfCopy("balance"));
+  assert.deepEqual(await stored("SELECT balance FROM account WHERE id = 1"), ["80"]);
+});
+
+program("a reference with a one-to-one relation that a commit has filled is no pending change", async (request) => {
+  await rival("TRUNCATE orders, parcel; INSERT INTO parcel VALUES (1); INSERT INTO orders VALUES (1, 1)");
+  await request.findOneOrFail(Order, 1);
+  await claimed(request, (em) => em.findOneOrFail(Parcel, 1));
+  await claimed(request);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT weight FROM parcel"), ["5"]);
+});
+
+for (const [write, change, expected] of [
+  ["delete Order 1", (em, order) => em.remove(order), []],
+  ["change 'parcel' of Order 1", (em, order) => { order.parcel = em.getReference(Parcel, 2); }, ["2"]],
+]) {
+  program(`a flush refuses to ${write} while it has two objects, and does that after clear()`, async (request) => {
+    await rival("TRUNCATE orders, parcel; INSERT INTO parcel VALUES (1), (2); INSERT INTO orders VALUES (1, 1)");
+    const order = await request.findOneOrFail(Order, 1);
+    await claimed(request, (em) => em.findOneOrFail(Order, 1));
+    change(request, order);
+    await assert.rejects(request.flush(), { reason: "DETACHED_ENTITY", message: /two objects.*em.clear/ });
+    assert.deepEqual(await stored("SELECT parcel_id FROM orders"), ["1"]);
+    request.clear();
+    change(request, await request.findOneOrFail(Order, 1));
+    await request.flush();
+    assert.deepEqual(await stored("SELECT parcel_id FROM orders"), expected);
+  });
+}
+
+program("the request can delete a row that has one object, and create entities that refer to a copy", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  const line = await request.findOneOrFail(Line, 1), purchase = await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
+  request.remove(line);
+  request.create(Line, { id: 3, cents: 30, purchase });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT id FROM line ORDER BY id"), ["2", "3"]);
 });

@@ -130,10 +130,16 @@ class MikroOrm(Recipe, unittest.TestCase):
 
 class MikroOrmEntities(unittest.TestCase):
     def test_programs_that_use_entities_across_a_claim(self):
+        self.run_programs("mikroorm-entities.js")
+
+    def test_random_programs_end_the_same_with_their_claims_or_fail(self):
+        self.run_programs("mikroorm-random.js")
+
+    def run_programs(self, script):
         server = self.enterContext(Postgres("-c fsync=off -c search_path=public", tcp=True))
         server.load(f"{ROOT}/fence/postgresql.sql")
         url = f"postgresql://fencelock@127.0.0.1:{server.port}/postgres"
-        run("node", runtime.HERE / "mikroorm-entities.js", url, env=os.environ | runtime.variables(), timeout=300)
+        run("node", runtime.HERE / script, url, env=os.environ | runtime.variables(), timeout=300)
 
 
 class Postgres4(Recipe, unittest.TestCase):
