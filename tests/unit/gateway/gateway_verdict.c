@@ -267,6 +267,20 @@ static const char *first_problem(struct rig *rig)
     return fl_verdict_of(&rig->arena, &status, &rig->facts)->problems[0]->text;
 }
 
+TEST_WITH(mixed_versions_name_a_format_level_only_if_it_differs, struct rig *rig)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        rig->nodes[i]->version = i == 2 ? "0.14.0" : "0.13.0";
+        rig->nodes[i]->format_level_max = 7;
+    }
+    assert_string_equal(first_problem(rig),
+                        "mixed versions: node 1 runs 0.13.0, node 3 runs 0.14.0");
+    rig->nodes[2]->format_level_max = 8;
+    assert_string_equal(first_problem(rig),
+                        "mixed versions: node 1 runs 0.13.0 (can read up to format level 7), "
+                        "node 3 runs 0.14.0 (can read up to format level 8)");
+}
+
 TEST_WITH(a_majority_is_lost_only_if_too_many_voters_run_empty, struct rig *rig)
 {
     rig->nodes[0]->last_index = 9;
