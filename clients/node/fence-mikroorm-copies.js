@@ -17,11 +17,8 @@ const copiesFrom = new WeakMap();
 /** The properties of each copy at its commit. @type {WeakMap<object, Map<string, unknown>>} */
 const valuesAtCommit = new WeakMap();
 
-/**
- * The root types that each claimed transaction has written, and the names of the rows that it has deleted.
- * @type {WeakMap<object, { types: Set<object>, deletedRows: Set<string> }>}
- */
-const writesOf = new WeakMap();
+/** The names of the rows that each claimed transaction has deleted. @type {WeakMap<object, Set<string>>} */
+const rowsDeletedBy = new WeakMap();
 
 /** The entities that were deleted after a claim. @type {WeakSet<object>} */
 const deleted = new WeakSet();
@@ -29,7 +26,10 @@ const deleted = new WeakSet();
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
     const doubled = doubledIn(em);
-    for (const entity of doubled) restoreDiscriminator(entity);
+    for (const entity of doubled) {
+      restoreDiscriminator(entity);
+      leaveSharedEditsTo(em, entity);
+    }
     // A cascade from a copy can cancel a removal, which then has no change set.
     refuseRemovals(doubled, uow.getRemoveStack());
   },
@@ -56,17 +56,13 @@ const SUBSCRIBER = {
   },
 };
 
-/** Notes what a flush of a claimed transaction writes. @param {any} manager */
-function noteWrites(manager) {
-  const unit = manager.getUnitOfWork(false);
-  const { types, deletedRows } = writesOf.getOrInsert(manager, { types: new Set(), deletedRows: new Set() });
-  for (const { entity, type } of unit.getChangeSets()) {
-    types.add(entity.__helper.__meta.root);
+/** @param {any} manager The manager of a claimed transaction, during a flush. */
+function noteDeletions(manager) {
+  for (const { entity, type } of manager.getUnitOfWork(false).getChangeSets()) {
     if (!type.startsWith("delete")) continue;
     deleted.add(entity);
-    deletedRows.add(nameOf(entity));
+    rowsDeletedBy.getOrInsert(manager, new Set()).add(nameOf(entity));
   }
-  for (const { owner, property } of unit.getCollectionUpdates()) types.add(owner.__helper.__meta.root).add(property.targetMeta.root);
 }
 
 /**
@@ -82,46 +78,31 @@ function prepareCommit(manager, detached) {
 
 /** @param {any} manager @param {any[]} detached */
 function loadedBy(manager, detached) {
-  const deletedRows = writesOf.get(manager)?.deletedRows;
+  const deletedRows = rowsDeletedBy.get(manager);
   const isLoaded = (/** @type {any} */ { __helper: helper }) => helper.__em === manager && helper.__managed && helper.__initialized;
   return detached.filter((entity) => isLoaded(entity) && !deletedRows?.has(nameOf(entity)));
 }
 
 /** @param {any} manager The manager of a claimed transaction that has committed. @param {any[]} detached */
 function watchCopies(manager, detached) {
-  // MikroORM shows the manager that has begun a transaction only as the owner of entities.
-  const request = [...entitiesOf(manager), ...detached].map(({ __helper }) => __helper.__em).find((owner) => owner && owner !== manager);
-  if (!request) return;
+  // MikroORM shows the request, and any outer transaction, only as the owners of entities.
+  const owners = new Set([...entitiesOf(manager), ...detached].map(({ __helper }) => __helper.__em));
+  for (const request of owners) if (request && request !== manager) watchCopiesFor(request, manager, detached);
+}
+
+/** @param {any} request @param {any} manager @param {any[]} detached */
+function watchCopiesFor(request, manager, detached) {
   const map = request.getUnitOfWork(false).getIdentityMap();
   const copies = [...loadedBy(manager, detached), ...entitiesOf(manager)].filter((copy) => (map.getByEntity(copy) ?? copy) !== copy);
   if (copies.length === 0) return;
   for (const copy of copies) {
-    const entity = map.getByEntity(copy);
+    const entity = map.getByEntity(copy), older = copiesOf(entity).filter((other) => other !== copy);
     if (!entity.__helper.__initialized) trimSnapshot(manager, entity);
-    copiesFrom.set(entity, { last: copy, older: copiesOf(entity).map((older) => new WeakRef(older)) });
+    copiesFrom.set(entity, { last: copy, older: older.map((other) => new WeakRef(other)) });
     valuesAtCommit.set(copy, valuesOf(copy));
-    expireCollections(entity, writesOf.get(manager)?.types);
   }
   for (const entity of entitiesOf(manager)) linkOneToOnes(request, entity);
   request.getEventManager().registerSubscriber(SUBSCRIBER);
-}
-
-/**
- * The commit does not give a copy's items to the entity's collection, and MikroORM never loads a collection twice. So make the
- * next query that populates it load it again. Until then it keeps its items.
- * @param {any} entity @param {Set<object> | undefined} writtenTypes
- */
-function expireCollections(entity, writtenTypes) {
-  for (const { name, targetMeta } of entity.__helper.__meta.relations) {
-    const collection = entity[name];
-    if (!collection?.getItems || !collection.isInitialized() || !writtenTypes?.has(targetMeta.root)) continue;
-    collection.isInitialized = (fully = false) => !fully || collection.isDirty();
-    collection.hydrate = (/** @type {unknown[]} */ ...parameters) => {
-      delete collection.isInitialized;
-      delete collection.hydrate;
-      collection.hydrate(...parameters);
-    };
-  }
 }
 
 /**
@@ -149,9 +130,25 @@ function valuesOf(entity) {
 }
 
 /**
+ * The commit gives the entity the very objects of its last copy, such as JSON values and embeddables. An edit inside one is saved
+ * through the entity, so it must not count as a change of the copy too.
+ * @param {any} manager @param {any} entity
+ */
+function leaveSharedEditsTo(manager, entity) {
+  const [copy] = copiesOf(entity), { __meta: { properties }, __originalEntityData: snapshot } = copy.__helper;
+  const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy));
+  /** @type {(name: string) => string} */
+  const outermost = (name) => (properties[name]?.embedded ? outermost(properties[name].embedded[0]) : name);
+  const isShared = (/** @type {string} */ name) => copy[name] === values.get(name) && copy[name] === entity[name];
+  const edited = changedProperties(manager, copy).filter((name) => isShared(outermost(name)));
+  if (edited.length === 0) return;
+  const current = manager.getComparator().prepareEntity(copy);
+  for (const name of edited) snapshot[name] = current[name];
+}
+
+/**
  * MikroORM saves a change of a copy only if persist() or a cascade reaches the copy. Refuses the change otherwise, and also if it
- * would overwrite a change of the entity. An edit inside an object, such as a JSON value, is not lost, because the entity has
- * the same object.
+ * would overwrite a change of the entity.
  * @param {any} manager @param {any} entity @param {any} copy @param {Map<any, any>} changeSets
  */
 function refuseChangedCopy(manager, entity, copy, changeSets) {
@@ -159,13 +156,14 @@ function refuseChangedCopy(manager, entity, copy, changeSets) {
   const isReached = manager.getUnitOfWork(false).getPersistStack().has(copy) || changeSets.has(copy);
   const isAssigned = (/** @type {any} */ object, /** @type {string} */ name) => !Object.is(object[name], values.get(name));
   const isLinked = (/** @type {string} */ name) => copy[name]?.__helper && copy[name] === entity[name]; // A query does that.
-  const isSaved = (/** @type {string} */ name) => isReached && isColumn(copy, name) && !isAssigned(entity, name);
-  const candidates = changeSets.has(copy) || changedProperties(manager, copy).length > 0 ? [...values.keys()] : [];
-  const property = candidates.find((name) => isAssigned(copy, name) && !isLinked(name) && !isSaved(name)) ??
+  const isSaved = (/** @type {string} */ name) =>
+    isReached && isColumn(copy, name) && (!isAssigned(entity, name) || copy.__helper.__meta.properties[name].onUpdate);
+  const lost = [...values.keys()].find((name) => isAssigned(copy, name) && !isLinked(name) && !isSaved(name));
+  const property = lost && (changeSets.has(copy) || changedProperties(manager, copy).length > 0) ? lost :
     changedCollections(copy).find((name) => (copy[name].property.owner ? !isReached : isIgnored(copy[name], entity, changeSets)));
   if (!property) return;
   throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' cannot ` +
-    "be saved: query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
+    "be saved: call em.clear(), query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
 }
 
 /** @param {any} entity @param {string} name */
@@ -271,4 +269,4 @@ function copiesIn(manager) {
   return doubledIn(manager).flatMap(copiesOf);
 }
 
-module.exports = { copiesIn, noteWrites, prepareCommit, watchCopies };
+module.exports = { copiesIn, noteDeletions, prepareCommit, watchCopies };

@@ -4,7 +4,7 @@
 // MikroORM answers queries from the entities that it has already loaded, so a claim clears the EntityManager. It must not
 // reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
-const { copiesIn, noteWrites, prepareCommit, watchCopies } = require("./fence-mikroorm-copies");
+const { copiesIn, noteDeletions, prepareCommit, watchCopies } = require("./fence-mikroorm-copies");
 const { changedCollections, changedProperties, entitiesOf, nameOf, targetsOf } = require("./fence-mikroorm-entities");
 const { FenceError } = require("./fence-stores");
 
@@ -22,7 +22,7 @@ const SUBSCRIBER = {
     refuseChanges(em, changedProperties);
   },
   onFlush(/** @type {{ em: any }} */ { em }) {
-    noteWrites(em);
+    if (detachedFrom.has(em)) noteDeletions(em);
   },
   // Collections are checked only now, because a new entity adds itself to its owner's collection, and the flush saves that.
   // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
@@ -32,7 +32,8 @@ const SUBSCRIBER = {
     if (detached && detached.transaction === em.getTransactionContext()) prepareCommit(em, detached.recent);
   },
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
-    watchCopies(em, detachedFrom.get(em)?.recent ?? []);
+    const detached = detachedFrom.get(em);
+    if (detached) watchCopies(em, detached.recent);
   },
 };
 
@@ -56,18 +57,22 @@ function transactionOf(manager) {
 /** @param {any} manager */
 function hasUnflushedChanges(manager) {
   const unit = manager.getUnitOfWork();
-  const snapshots = new Map(entitiesOf(manager).map((entity) => [entity, entity.__helper.__originalEntityData]));
   unit.computeChangeSets();
-  // MikroORM now regards these changes as saved. Undo that, or the next flush would omit them.
-  for (const { entity } of unit.getChangeSets()) {
-    if (unit.getRemoveStack().has(entity)) continue;
-    entity.__helper.__originalEntityData = snapshots.get(entity);
-    unit.getPersistStack().add(entity);
-  }
+  // MikroORM has deleted the unique properties that need a second statement from their entities. A later flush needs them.
+  for (const [entity, names, values] of unit.getExtraUpdates())
+    if (Array.isArray(names)) names.forEach((name, i) => { entity[name] = values[i]; });
   // MikroORM reports the discriminator as changed once a query has loaded a reference to a subclass.
   const isChange = (/** @type {any} */ { type, payload, meta }) =>
     type !== "update" || Object.keys(payload).join() !== meta.root.discriminatorColumn;
-  return unit.getChangeSets().some(isChange) || unit.getCollectionUpdates().length > 0;
+  if (unit.getChangeSets().some(isChange) || !unit.getCollectionUpdates().every(isSavedByItems)) return true;
+  for (const collection of unit.getCollectionUpdates()) collection.takeSnapshot();
+  return false;
+}
+
+/** A flush writes nothing for such a collection, and leaves it dirty. @param {any} collection */
+function isSavedByItems(collection) {
+  const areLoaded = collection.getItems(false).every((/** @type {any} */ item) => item.__helper.__initialized);
+  return collection.property.kind === "1:m" && collection.getSnapshot() !== undefined && areLoaded;
 }
 
 /** Clears the manager, and makes its flushes refuse changes of the entities that it had. @param {any} given */

@@ -9,6 +9,13 @@ const { claim } = require("fencelock");
 const LOCK = { name: "purchase/1", token: 7 };
 const number = { type: "integer" }, id = { ...number, primary: true }, text = { type: "text", nullable: true };
 const Account = new EntitySchema({ name: "Account", properties: { id: { type: "bigint", primary: true }, balance: number } });
+const Member = new EntitySchema({
+  name: "Member",
+  properties: {
+    id, email: { ...text, unique: true }, log: { type: "json" }, version: { ...number, version: true },
+    edits: { ...number, default: 0, onUpdate: (member) => member.edits + 1 },
+  },
+});
 const Tag = new EntitySchema({ name: "Tag", properties: { id } });
 const Stock = new EntitySchema({ name: "Stock", properties: { shop: id, article: id, count: number } });
 const Card = new EntitySchema({
@@ -36,7 +43,8 @@ const Purchase = new EntitySchema({
     tags: { kind: "m:n", entity: () => Tag },
   },
 });
-const ROWS = `TRUNCATE account, tag, stock, card, line, purchase, purchase_tags; INSERT INTO card VALUES (1, 'gift', 50);
+const ROWS = `TRUNCATE account, member, tag, stock, card, line, purchase, purchase_tags; INSERT INTO card VALUES (1, 'gift', 50);
+  INSERT INTO member (id, email, log) VALUES (1, 'a', '[]'), (2, 'b', '[]');
   INSERT INTO account VALUES (1, 100), (2, 200); INSERT INTO tag VALUES (1), (2); INSERT INTO stock VALUES (1, 1, 5), (1, 2, 5);
   INSERT INTO purchase (id, state, note, terms, details, account_id, payer_id) VALUES (1, 'open', 'secret', 'old', '{"a": 1}', 1, 1);
   INSERT INTO line (id, cents, purchase_id) VALUES (1, 10, 1), (2, 20, 1); INSERT INTO purchase_tags VALUES (1, 1)`;
@@ -53,7 +61,7 @@ const claimed = (request, work) => request.transactional(async (em) => {
 
 before(async () => {
   orm = await MikroORM.init({
-    clientUrl: process.argv[2], entities: [Account, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase],
+    clientUrl: process.argv[2], entities: [Account, Member, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase],
     debug: ["query"], logger: (line) => queries.push(line),
   });
   await rival(await orm.schema.getCreateSchemaSQL());
@@ -532,14 +540,10 @@ program("a row that the transaction has loaded before its claim, and then delete
   assert.deepEqual(await stored("SELECT id FROM tag ORDER BY id"), ["1", "2"]);
 });
 
-program("a query after the commit finds the item that the transaction has added", async (request) => {
-  await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
-  await claimed(request, async (em) => { em.create(Line, { id: 3, cents: 30, purchase: await em.findOneOrFail(Purchase, 1) }); });
-  const { lines } = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
-  assert.deepEqual(idsOf(lines).toSorted(), [1, 2, 3]);
-  queries = [];
-  await lines.load();
-  assert.deepEqual(queries, []);
+program("the request's collection is serialized with its items after the transaction has written one", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  await claimed(request, async (em) => { (await em.findOneOrFail(Line, 1)).cents = 0; });
+  assert.deepEqual(JSON.parse(JSON.stringify(purchase.lines)).map(({ cents }) => cents), [0, 20]);
 });
 
 program("a query shows the change that was saved through a copy, and the copy cannot overwrite a later one", async (request) => {
@@ -588,4 +592,57 @@ program("the request can delete a row that has one object, and create entities t
   request.create(Line, { id: 3, cents: 30, purchase });
   await request.flush();
   assert.deepEqual(await stored("SELECT id FROM line ORDER BY id"), ["2", "3"]);
+});
+
+program("a job can edit a JSON value between its claimed transactions", async (request) => {
+  for (const member of await request.findAll(Member)) {
+    request.persist(await claimed(request, (em) => em.findOneOrFail(Member, member.id))); // Like a cascade, this reaches the copy.
+    member.log.push("mailed");
+    await request.flush();
+  }
+  assert.deepEqual(await stored("SELECT log::text, version, edits FROM member"), Array(2).fill('["mailed"] 2 1'));
+});
+
+program("a refused claim leaves the changes of unique columns for the next flush", async (request) => {
+  for (const member of await request.findAll(Member)) member.email += "2";
+  await assert.rejects(claimed(request), { reason: "PENDING_CHANGES" });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT email FROM member ORDER BY id"), ["a2", "b2"]);
+});
+
+program("a refused claim leaves the change of a copy for the next flush", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, { populate: ["lines"] }));
+  copy.note = "sent";
+  await assert.rejects(claimed(request), { reason: "PENDING_CHANGES" });
+  await request.flush();
+  assert.deepEqual(await stored("SELECT note FROM purchase"), ["sent"]);
+});
+
+program("an item that a flush has moved to another owner is no pending change", async (request) => {
+  await rival(`INSERT INTO purchase (id, state, details, account_id, payer_id) VALUES (2, 'open', '{}', 1, 1)`);
+  const purchase = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  purchase.lines.find(({ id }) => id === 1).purchase = await request.findOneOrFail(Purchase, 2);
+  await request.flush();
+  await claimed(request);
+  assert.deepEqual(await stored("SELECT purchase_id FROM line ORDER BY id"), ["2", "1"]);
+});
+
+program("an outer transaction refuses a change of a copy of its own entity", async (request) => {
+  await request.findOneOrFail(Tag, 1);
+  await assert.rejects(request.transactional(async (outer) => {
+    await outer.findOneOrFail(Account, 1n);
+    (await claimed(outer, (em) => em.findOneOrFail(Account, 1n))).balance = 0;
+  }), refusalOfCopy("balance"));
+});
+
+program("a claim after begin() refuses nothing in a request that does not claim", async (request) => {
+  const other = orm.em.fork();
+  await other.begin();
+  await claim(other, LOCK);
+  await other.commit();
+  const tag = await request.findOneOrFail(Tag, 2);
+  await request.transactional(async (em) => [await em.findOneOrFail(Tag, 2), await em.findOneOrFail(Card, 1)], { clear: true });
+  await request.remove(tag).flush();
+  assert.deepEqual(await stored("SELECT id FROM tag"), ["1"]);
 });
