@@ -101,22 +101,7 @@ function watchCopiesFor(request, manager, detached) {
     copiesFrom.set(entity, { last: copy, older: older.map((other) => new WeakRef(other)) });
     valuesAtCommit.set(copy, valuesOf(copy));
   }
-  for (const entity of entitiesOf(manager)) linkOneToOnes(request, entity);
   request.getEventManager().registerSubscriber(SUBSCRIBER);
-}
-
-/**
- * The commit leaves the request's entities linked to copies. If a query then replaces a copy in a two-way one-to-one relation,
- * MikroORM regards that as a change, and clears the foreign key. So link the request's own objects.
- * @param {any} request @param {any} loaded An entity that the transaction has loaded.
- */
-function linkOneToOnes(request, loaded) {
-  const map = request.getUnitOfWork(false).getIdentityMap(), helper = map.getByEntity(loaded)?.__helper;
-  for (const { name, kind, ref } of helper?.__meta.bidirectionalRelations ?? []) {
-    const related = helper.__data[name]?.unwrap?.() ?? helper.__data[name];
-    const own = kind === "1:1" && related?.__helper && map.getByEntity(related);
-    if (own && own !== related) helper.__data[name] = ref ? own.__helper.toReference() : own;
-  }
 }
 
 /**
@@ -173,11 +158,12 @@ function isColumn(entity, name) {
 
 /** Gives the entity what a flush has saved through its copy, because queries return the entity. @param {any} entity @param {any} copy */
 function takeColumns(entity, copy) {
-  const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy)), snapshot = entity.__helper.__originalEntityData;
+  const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy));
+  const snapshot = entity.__helper.__originalEntityData, saved = copy.__helper.__originalEntityData;
   for (const [name, value] of values) {
     if (!snapshot || !isColumn(copy, name) || Object.is(copy[name], value)) continue;
     entity[name] = copy[name];
-    snapshot[name] = copy.__helper.__originalEntityData[name];
+    if (name in saved) snapshot[name] = saved[name]; // A snapshot after a flush lacks the version.
     values.set(name, copy[name]);
   }
 }

@@ -263,13 +263,13 @@ program("an edit of a JSON value after the commit is saved once, and the copy do
   assert.deepEqual(await stored("SELECT details::text FROM purchase"), ['{"a": 1, "b": 2, "c": 3}']);
 });
 
-program("reading a row again after the commit keeps its one-to-one relation", async (request) => {
+program("reading a row again after the commit does not clear its one-to-one relation", async (request) => {
   await rival("TRUNCATE orders, parcel; INSERT INTO parcel VALUES (1); INSERT INTO orders VALUES (1, 1)");
   const order = await request.findOneOrFail(Order, 1, { populate: ["parcel"] });
   await claimed(request, (em) => em.findOneOrFail(Order, 1, { populate: ["parcel"] }));
   await request.refresh(order);
   request.create(Tag, { id: 3 });
-  await request.flush();
+  await assert.rejects(request.flush(), { reason: "DETACHED_ENTITY", message: /call em.clear/ });
   assert.deepEqual(await stored("SELECT parcel_id, (SELECT count(*) FROM parcel) FROM orders"), ["1 1"]);
 });
 
@@ -645,4 +645,21 @@ program("a claim after begin() refuses nothing in a request that does not claim"
   await request.transactional(async (em) => [await em.findOneOrFail(Tag, 2), await em.findOneOrFail(Card, 1)], { clear: true });
   await request.remove(tag).flush();
   assert.deepEqual(await stored("SELECT id FROM tag"), ["1"]);
+});
+
+program("a returned entity keeps the one-to-one relation that the transaction has populated", async (request) => {
+  await rival("TRUNCATE orders, parcel; INSERT INTO parcel VALUES (1); INSERT INTO orders VALUES (1, 1)");
+  request.getReference(Parcel, 1);
+  const order = await claimed(request, (em) => em.findOneOrFail(Order, 1, { populate: ["parcel"] }));
+  assert.equal(JSON.parse(JSON.stringify(order)).parcel.weight, 5);
+});
+
+program("a change that is saved through the copy of a reference raises its version once", async (request) => {
+  request.getReference(Member, 1);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Member, 1));
+  copy.email = "c";
+  await request.persist(copy).flush();
+  await claimed(request);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT email, version FROM member WHERE id = 1"), ["c 2"]);
 });
