@@ -17,14 +17,20 @@ const copiesFrom = new WeakMap();
 /** The properties of each copy at its commit. @type {WeakMap<object, Map<string, unknown>>} */
 const valuesAtCommit = new WeakMap();
 
-/** The names of the rows that each claimed transaction has deleted. @type {WeakMap<object, Set<string>>} */
-const rowsDeletedBy = new WeakMap();
+/**
+ * What the last claimed transaction has loaded before its claim, and the request lacks. The key is an entity of the request,
+ * so that the watch ends with em.clear().
+ * @type {WeakMap<object, any[]>}
+ */
+const droppedBeside = new WeakMap();
 
 /** The entities that were deleted after a claim. @type {WeakSet<object>} */
 const deleted = new WeakSet();
 
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
+    const map = uow.getIdentityMap();
+    for (const dropped of droppedIn(em)) if ((map.getByEntity(dropped) ?? dropped) !== dropped) addCopy(map.getByEntity(dropped), dropped);
     const doubled = doubledIn(em);
     for (const entity of doubled) {
       restoreDiscriminator(entity);
@@ -35,9 +41,10 @@ const SUBSCRIBER = {
   },
   // Only now does the unit of work know which entities it saves.
   onFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
-    const doubled = doubledIn(em);
-    if (doubled.length === 0) return;
+    const doubled = doubledIn(em), dropped = droppedIn(em).filter((entity) => !uow.getIdentityMap().getByEntity(entity));
+    if (doubled.length + dropped.length === 0) return;
     const changeSets = new Map(uow.getChangeSets().map((/** @type {any} */ changeSet) => [changeSet.entity, changeSet]));
+    for (const entity of dropped) if (!isReached(em, entity, changeSets)) refuseChangedCopy(em, {}, entity, changeSets);
     for (const entity of doubled) {
       for (const copy of copiesOf(entity)) refuseChangedCopy(em, entity, copy, changeSets);
       if (!entity.__helper.__initialized) writeOnlyChanges(em, changeSets.get(entity));
@@ -52,35 +59,14 @@ const SUBSCRIBER = {
   },
   // An outer transaction passes such entities on to its own request.
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
-    for (const entity of doubledIn(em)) entity.__helper.__em?.getEventManager().registerSubscriber(SUBSCRIBER);
+    for (const entity of entitiesOf(em).filter((entity) => copiesFrom.has(entity) || droppedBeside.has(entity)))
+      entity.__helper.__em?.getEventManager().registerSubscriber(SUBSCRIBER);
   },
 };
 
 /** @param {any} manager The manager of a claimed transaction, during a flush. */
 function noteDeletions(manager) {
-  for (const { entity, type } of manager.getUnitOfWork(false).getChangeSets()) {
-    if (!type.startsWith("delete")) continue;
-    deleted.add(entity);
-    rowsDeletedBy.getOrInsert(manager, new Set()).add(nameOf(entity));
-  }
-}
-
-/**
- * The commit does not give the request what the transaction itself has loaded before its claim. Give it references to those
- * rows, so that such an entity becomes a copy, and is watched like any other.
- * @param {any} manager The manager of a claimed transaction, after a flush. @param {any[]} detached
- */
-function prepareCommit(manager, detached) {
-  const map = manager.getUnitOfWork(false).getIdentityMap();
-  for (const entity of loadedBy(manager, detached).filter((entity) => !map.getByEntity(entity)))
-    manager.getReference(entity.constructor, entity.__helper.getPrimaryKey(), { schema: entity.__helper.__schema });
-}
-
-/** @param {any} manager @param {any[]} detached */
-function loadedBy(manager, detached) {
-  const deletedRows = rowsDeletedBy.get(manager);
-  const isLoaded = (/** @type {any} */ { __helper: helper }) => helper.__em === manager && helper.__managed && helper.__initialized;
-  return detached.filter((entity) => isLoaded(entity) && !deletedRows?.has(nameOf(entity)));
+  for (const { entity, type } of manager.getUnitOfWork(false).getChangeSets()) if (type.startsWith("delete")) deleted.add(entity);
 }
 
 /** @param {any} manager The manager of a claimed transaction that has committed. @param {any[]} detached */
@@ -93,15 +79,24 @@ function watchCopies(manager, detached) {
 /** @param {any} request @param {any} manager @param {any[]} detached */
 function watchCopiesFor(request, manager, detached) {
   const map = request.getUnitOfWork(false).getIdentityMap();
-  const copies = [...loadedBy(manager, detached), ...entitiesOf(manager)].filter((copy) => (map.getByEntity(copy) ?? copy) !== copy);
-  if (copies.length === 0) return;
+  const dropped = detached.filter(({ __helper: helper }) => helper.__em === manager && helper.__managed && helper.__initialized);
+  const copies = [...dropped, ...entitiesOf(manager)].filter((copy) => (map.getByEntity(copy) ?? copy) !== copy);
+  if (copies.length + dropped.length === 0) return;
+  for (const entity of [...dropped, ...copies]) valuesAtCommit.set(entity, valuesOf(entity));
   for (const copy of copies) {
-    const entity = map.getByEntity(copy), older = copiesOf(entity).filter((other) => other !== copy);
+    const entity = map.getByEntity(copy);
     if (!entity.__helper.__initialized) trimSnapshot(manager, entity);
-    copiesFrom.set(entity, { last: copy, older: older.map((other) => new WeakRef(other)) });
-    valuesAtCommit.set(copy, valuesOf(copy));
+    addCopy(entity, copy);
   }
+  const [witness] = map;
+  if (witness && dropped.length > 0) droppedBeside.set(witness, dropped.filter((entity) => !map.getByEntity(entity)));
   request.getEventManager().registerSubscriber(SUBSCRIBER);
+}
+
+/** @param {any} entity @param {any} copy */
+function addCopy(entity, copy) {
+  const known = copiesOf(entity);
+  if (!known.includes(copy)) copiesFrom.set(entity, { last: copy, older: known.map((older) => new WeakRef(older)) });
 }
 
 /**
@@ -138,17 +133,22 @@ function leaveSharedEditsTo(manager, entity) {
  */
 function refuseChangedCopy(manager, entity, copy, changeSets) {
   const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy));
-  const isReached = manager.getUnitOfWork(false).getPersistStack().has(copy) || changeSets.has(copy);
+  const isInFlush = isReached(manager, copy, changeSets);
   const isAssigned = (/** @type {any} */ object, /** @type {string} */ name) => !Object.is(object[name], values.get(name));
   const isLinked = (/** @type {string} */ name) => copy[name]?.__helper && copy[name] === entity[name]; // A query does that.
   const isSaved = (/** @type {string} */ name) =>
-    isReached && isColumn(copy, name) && (!isAssigned(entity, name) || copy.__helper.__meta.properties[name].onUpdate);
+    isInFlush && isColumn(copy, name) && (!isAssigned(entity, name) || copy.__helper.__meta.properties[name].onUpdate);
   const lost = [...values.keys()].find((name) => isAssigned(copy, name) && !isLinked(name) && !isSaved(name));
   const property = lost && (changeSets.has(copy) || changedProperties(manager, copy).length > 0) ? lost :
-    changedCollections(copy).find((name) => (copy[name].property.owner ? !isReached : isIgnored(copy[name], entity, changeSets)));
+    changedCollections(copy).find((name) => (copy[name].property.owner ? !isInFlush : isIgnored(copy[name], changeSets)));
   if (!property) return;
   throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' cannot ` +
     "be saved: call em.clear(), query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
+}
+
+/** @param {any} manager @param {any} entity @param {Map<any, any>} changeSets */
+function isReached(manager, entity, changeSets) {
+  return manager.getUnitOfWork(false).getPersistStack().has(entity) || changeSets.has(entity);
 }
 
 /** @param {any} entity @param {string} name */
@@ -170,13 +170,14 @@ function takeColumns(entity, copy) {
 
 /**
  * Whether the flush ignores a change of an inverse collection, which is saved through its items.
- * @param {any} collection @param {any} entity The request's entity, whose copy has the collection. @param {Map<any, any>} changeSets
+ * @param {any} collection A copy's collection. @param {Map<any, any>} changeSets
  */
-function isIgnored(collection, entity, changeSets) {
+function isIgnored(collection, changeSets) {
   const { kind, mappedBy } = collection.property;
   const items = new Set(collection.getItems(false)), before = new Set(collection.getSnapshot());
-  // MikroORM itself removes an item that a query links to the request's entity. A deleted item has no snapshot.
-  const isLeft = (/** @type {any} */ item) => item.__helper.__originalEntityData && (item[mappedBy]?.unwrap?.() ?? item[mappedBy]) !== entity;
+  // MikroORM itself removes an item that a query links to another object of the owner's row. A deleted item has no snapshot.
+  const isOtherObject = (/** @type {any} */ owner) => owner && owner !== collection.owner && nameOf(owner) === nameOf(collection.owner);
+  const isLeft = (/** @type {any} */ item) => item.__helper.__originalEntityData && !isOtherObject(item[mappedBy]?.__helper?.entity);
   return kind === "1:m" && [...items.difference(before), ...[...before.difference(items)].filter(isLeft)].some((item) => !changeSets.has(item));
 }
 
@@ -234,9 +235,11 @@ function restoreDiscriminator({ __helper: { __meta: meta, __initialized: isLoade
  */
 function writeOnlyChanges(manager, changeSet) {
   if (changeSet?.type !== "update") return;
-  const changed = changedProperties(manager, changeSet.entity);
-  if (changed.length === 0) return;
-  for (const name of Object.keys(changeSet.payload)) if (!changed.includes(name)) delete changeSet.payload[name];
+  const { entity, meta, payload } = changeSet;
+  if (changedProperties(manager, entity).length === 0) return;
+  // Compare the payload, and not the entity, because a subscriber may have added a column.
+  const changes = manager.getComparator().diffEntities(meta.class, entity.__helper.__originalEntityData, payload);
+  for (const name of Object.keys(payload)) if (!(name in changes)) delete payload[name];
 }
 
 /** @param {any} entity @returns {any[]} */
@@ -251,8 +254,18 @@ function doubledIn(manager) {
 }
 
 /** @param {any} manager */
+function droppedIn(manager) {
+  return entitiesOf(manager).flatMap((entity) => droppedBeside.get(entity) ?? []);
+}
+
+/** @param {any} entity */
+function isCopy(entity) {
+  return valuesAtCommit.has(entity);
+}
+
+/** @param {any} manager */
 function copiesIn(manager) {
   return doubledIn(manager).flatMap(copiesOf);
 }
 
-module.exports = { copiesIn, noteDeletions, prepareCommit, watchCopies };
+module.exports = { copiesIn, isCopy, noteDeletions, watchCopies };

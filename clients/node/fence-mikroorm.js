@@ -4,7 +4,7 @@
 // MikroORM answers queries from the entities that it has already loaded, so a claim clears the EntityManager. It must not
 // reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
-const { copiesIn, noteDeletions, prepareCommit, watchCopies } = require("./fence-mikroorm-copies");
+const { copiesIn, isCopy, noteDeletions, watchCopies } = require("./fence-mikroorm-copies");
 const { changedCollections, changedProperties, entitiesOf, nameOf, targetsOf } = require("./fence-mikroorm-entities");
 const { FenceError } = require("./fence-stores");
 
@@ -28,8 +28,6 @@ const SUBSCRIBER = {
   // The commit would be too late: by then, MikroORM has overwritten the changes with the values of the copies.
   afterFlush(/** @type {{ em: any }} */ { em }) {
     refuseChanges(em, changesOf);
-    const detached = detachedFrom.get(em);
-    if (detached && detached.transaction === em.getTransactionContext()) prepareCommit(em, detached.recent);
   },
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
     const detached = detachedFrom.get(em);
@@ -151,7 +149,9 @@ function rolledBackFor(entity) {
 
 /** Returns the names of the changed properties and collections. @param {any} manager @param {any} entity */
 function changesOf(manager, entity) {
-  return [...changedProperties(manager, entity), ...changedCollections(entity)];
+  // A query of the request takes the items out of a copy's inverse collections.
+  const collections = changedCollections(entity).filter((name) => !isCopy(entity) || entity[name].property.owner);
+  return [...changedProperties(manager, entity), ...collections];
 }
 
 /** @param {any} manager */

@@ -517,16 +517,45 @@ program("after clear(), the request continues with a one-to-one relation that th
   assert.deepEqual(await stored("SELECT parcel_id, (SELECT sum(id) FROM parcel) FROM orders"), ["3 3"]);
 });
 
-program("a change of an entity that the transaction has loaded before its claim is refused after the commit", async (request) => {
-  const account = await request.transactional(async (em) => {
-    const loaded = await em.findOneOrFail(Account, 1n);
-    await claim(em, LOCK);
-    await em.execute("UPDATE account SET balance = 70 WHERE id = 1");
-    return loaded;
+for (const readsAgain of [false, true]) {
+  const title = "a change of an entity that the transaction has loaded before its claim is refused";
+  program(`${title} ${readsAgain ? "beside" : "without"} a newer object`, async (request) => {
+    const account = await request.transactional(async (em) => {
+      const loaded = await em.findOneOrFail(Account, 1n);
+      await claim(em, LOCK);
+      await em.findOneOrFail(Tag, 1);
+      await em.execute("UPDATE account SET balance = 70 WHERE id = 1");
+      return loaded;
+    });
+    if (readsAgain) assert.equal((await request.findOneOrFail(Account, 1n)).balance, 70);
+    account.balance = 0;
+    await assert.rejects(request.flush(), refusalOfCopy("balance"));
+    request.clear();
+    await request.flush();
   });
-  assert.equal((await request.findOneOrFail(Account, 1n)).balance, 70);
-  account.balance = 0;
-  await assert.rejects(request.flush(), refusalOfCopy("balance"));
+}
+
+program("a transaction can create a row again that it has loaded before its claim, and that a rival has deleted", async (request) => {
+  await request.transactional(async (em) => {
+    await em.findOneOrFail(Tag, 2);
+    await rival("DELETE FROM tag WHERE id = 2");
+    await claim(em, LOCK);
+    await em.flush();
+    em.create(Tag, { id: 2 });
+  });
+  assert.deepEqual(await stored("SELECT id FROM tag ORDER BY id"), ["1", "2"]);
+});
+
+program("a job can read a collection between its claimed transactions", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  for (let round = 0; round < 3; round++) {
+    await claimed(request, async (em) => {
+      for (const line of (await em.findOneOrFail(Purchase, 1, { populate: ["lines"] })).lines) line.cents++;
+    });
+    await purchase.lines.load();
+    await request.flush();
+  }
+  assert.deepEqual(await stored("SELECT sum(cents) FROM line"), ["36"]);
 });
 
 program("a row that the transaction has loaded before its claim, and then deleted, can be created again", async (request) => {
