@@ -5,7 +5,7 @@
 // copy, and relations still lead to it, so the row has two objects until em.clear(). MikroORM keeps both sides of a relation
 // in step for only one of them. With two, a flush can clear a foreign key, keep an orphan, or insert a deleted row again.
 // So the request may change its own entities and create new ones, but its flush refuses what depends on both objects.
-const { changedCollections, changedProperties, entitiesOf, nameOf, targetsOf } = require("./fence-mikroorm-entities");
+const { changedCollections, changedProperties, entitiesOf, isRelinked, nameOf, targetsOf } = require("./fence-mikroorm-entities");
 const { FenceError } = require("./fence-stores");
 
 /**
@@ -163,7 +163,9 @@ function takeColumns(entity, copy) {
   for (const [name, value] of values) {
     if (!snapshot || !isColumn(copy, name) || Object.is(copy[name], value)) continue;
     entity[name] = copy[name];
-    if (name in saved) snapshot[name] = saved[name]; // A snapshot after a flush lacks the version.
+    // A snapshot after a flush lacks the version, and a column that is undefined.
+    if (name in saved) snapshot[name] = saved[name];
+    else if (copy[name] === undefined) delete snapshot[name];
     values.set(name, copy[name]);
   }
 }
@@ -173,12 +175,11 @@ function takeColumns(entity, copy) {
  * @param {any} collection A copy's collection. @param {Map<any, any>} changeSets
  */
 function isIgnored(collection, changeSets) {
-  const { kind, mappedBy } = collection.property;
   const items = new Set(collection.getItems(false)), before = new Set(collection.getSnapshot());
-  // MikroORM itself removes an item that a query links to another object of the owner's row. A deleted item has no snapshot.
-  const isOtherObject = (/** @type {any} */ owner) => owner && owner !== collection.owner && nameOf(owner) === nameOf(collection.owner);
-  const isLeft = (/** @type {any} */ item) => item.__helper.__originalEntityData && !isOtherObject(item[mappedBy]?.__helper?.entity);
-  return kind === "1:m" && [...items.difference(before), ...[...before.difference(items)].filter(isLeft)].some((item) => !changeSets.has(item));
+  // A deleted item has no snapshot.
+  const isLeft = (/** @type {any} */ item) => item.__helper.__originalEntityData && !isRelinked(collection, item);
+  const changed = [...items.difference(before), ...[...before.difference(items)].filter(isLeft)];
+  return collection.property.kind === "1:m" && changed.some((item) => !changeSets.has(item));
 }
 
 /**

@@ -26,6 +26,15 @@ function changedCollections(entity) {
   return relations.map(({ name }) => name).filter((name) => entity[name]?.getItems && entity[name].isDirty());
 }
 
+/**
+ * Whether a query has linked the item to another object of the row that owns the collection. MikroORM then changes the collection.
+ * @param {any} collection @param {any} item
+ */
+function isRelinked({ owner, property }, item) {
+  const linked = property.kind === "1:m" && item[property.mappedBy]?.__helper?.entity;
+  return Boolean(linked) && linked !== owner && nameOf(linked) === nameOf(owner);
+}
+
 /** Returns the objects to which the entity's relations lead. @param {any} entity @returns {any[]} */
 function targetsOf(entity) {
   /** @type {{ name: string }[]} */
@@ -39,4 +48,4 @@ function entitiesOf(manager) {
   return manager.getUnitOfWork().getIdentityMap().values();
 }
 
-module.exports = { changedCollections, changedProperties, entitiesOf, nameOf, targetsOf };
+module.exports = { changedCollections, changedProperties, entitiesOf, isRelinked, nameOf, targetsOf };

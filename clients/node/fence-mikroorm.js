@@ -5,7 +5,7 @@
 // reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
 const { copiesIn, isCopy, noteDeletions, watchCopies } = require("./fence-mikroorm-copies");
-const { changedCollections, changedProperties, entitiesOf, nameOf, targetsOf } = require("./fence-mikroorm-entities");
+const { changedCollections, changedProperties, entitiesOf, isRelinked, nameOf, targetsOf } = require("./fence-mikroorm-entities");
 const { FenceError } = require("./fence-stores");
 
 /**
@@ -151,7 +151,14 @@ function rolledBackFor(entity) {
 function changesOf(manager, entity) {
   // A query of the request takes the items out of a copy's inverse collections.
   const collections = changedCollections(entity).filter((name) => !isCopy(entity) || entity[name].property.owner);
-  return [...changedProperties(manager, entity), ...collections];
+  return [...changedProperties(manager, entity), ...collections.filter((name) => !isOnlyRelinked(entity[name]))];
+}
+
+/** Whether only a query has changed the collection, as a refresh() of one of its items does. @param {any} collection */
+function isOnlyRelinked(collection) {
+  const before = collection.getSnapshot(), items = new Set(collection.getItems(false));
+  return collection.property.kind === "1:m" && before !== undefined &&
+    [...items.symmetricDifference(new Set(before))].every((item) => isRelinked(collection, item));
 }
 
 /** @param {any} manager */

@@ -692,3 +692,22 @@ program("a change that is saved through the copy of a reference raises its versi
   await request.flush();
   assert.deepEqual(await stored("SELECT email, version FROM member WHERE id = 1"), ["c 2"]);
 });
+
+program("refresh() of an earlier item is no change of its collection", async (request) => {
+  const { lines } = await request.findOneOrFail(Purchase, 1, { populate: ["lines"] });
+  await claimed(request, async (em) => {
+    await em.refresh(lines.find(({ id }) => id === 1));
+    (await em.findOneOrFail(Line, 1)).cents = 0;
+  });
+  assert.deepEqual(await stored("SELECT sum(cents) FROM line"), ["20"]);
+});
+
+program("a column that is cleared through a copy is written only once", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
+  copy.note = undefined;
+  await request.persist(copy).flush();
+  await rival("UPDATE purchase SET note = 'rival'");
+  await request.flush();
+  assert.deepEqual(await stored("SELECT note FROM purchase"), ["rival"]);
+});
