@@ -66,12 +66,16 @@ def a_proxy_that_closes_during_the_handshake_is_an_outage(s):
 @scenario
 def a_request_outlasts_a_session_that_had_ended_unnoticed(s):
     """That is what a process finds after a freeze in which its clock stood still."""
+    busy = f"{s.name}/busy"
+    s.acquire(s.client(ttl=HOUR), name=busy).ok()
     for wait in 0, 1:
         proxy, name = s.proxy(), f"thawed-{wait}"
         client = s.client(endpoints=proxy.endpoint, ttl=HOUR, name=name)
-        s.acquire(client).ok()("release").ok()
+        # A refusal opens the session. A release would still await its commit, and so make the client notice the freeze.
+        s.acquire(client, name=busy).fails("LockTimeout")
         proxy.freeze()
         s.service.operator("end-session", s.session(name)["session_id"], "--reason", "frozen")
+        assert proxy.connections == 1, "the client has noticed the freeze"
         s.acquire(client, wait=wait).ok()("release").ok()
 
 
