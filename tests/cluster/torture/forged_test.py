@@ -115,11 +115,17 @@ class Porcupine(Cases, unittest.TestCase):
     def test_only_a_full_pool_refuses(self):
         self.assert_told_apart(hold(10, 40, 1, ONE_OF_TWO) + acquire(30, "no 1", ONE_OF_TWO), lost(1, ONE_OF_TWO), [])
 
+    def fault_after_reads(self, intervals, timeout):
+        reads = [line for i, (call, returned) in enumerate(intervals)
+                 for line in (f"i {call} {i} R describe x", f"r {returned} {i} ok 1 holders waiters")]
+        with unittest.mock.patch.object(porcupine, "TIMEOUT", timeout):
+            return self.faults(history.read(reads + read(200, "7")))[0]
+
     def test_a_search_that_gives_up_says_so(self):
-        concurrent_reads = [line for i in range(60)
-                            for line in (f"i 1 {i} R describe x", f"r 9 {i} ok 1 holders waiters")]
-        with unittest.mock.patch.object(porcupine, "TIMEOUT", "10ms"):
-            self.assertIn("undecided", self.faults(history.read(concurrent_reads + read(20, "7")))[0])
+        self.assertIn("undecided", self.fault_after_reads([(1 + i, 100 + i) for i in range(60)], "10ms"))
+
+    def test_many_answers_that_wait_for_the_same_moment_are_decided(self):
+        self.assertIn("not linearizable", self.fault_after_reads([(1 + i, 100) for i in range(60)], "10s"))
 
     def test_a_fault_gets_a_picture(self):
         picture = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "fault.html")

@@ -46,9 +46,22 @@ def events_of(name):
         yield event("read", read, holders=sorted(read.holders))
 
 
+def without_implied(events):
+    """Leaves out each answer that changes nothing, and whose interval contains the interval of an equal answer. It can
+    take effect at the same moment as that one. Such answers pile up while a new leader waits for its holders, and
+    Porcupine would try every subset of them."""
+    kept, earliest_return = [], {}
+    for found in sorted(events, key=lambda e: (-e["call"], e["return"])):
+        answer = json.dumps({key: found[key] for key in found.keys() - {"call", "return", "text"}}, sort_keys=True)
+        if found["kind"] in ("grant", "end") or found["return"] < earliest_return.get(answer, END_OF_TIME + 1):
+            kept.append(found)
+            earliest_return[answer] = found["return"]
+    return kept
+
+
 def check(names, picture=""):
     """Returns the faults, as sentences. Porcupine draws one faulty name into the HTML file `picture`."""
-    events = json.dumps({name.name: list(events_of(name)) for name in names.values()})
+    events = json.dumps({name.name: without_implied(events_of(name)) for name in names.values()})
     output = subprocess.check_output([build(), "-timeout", TIMEOUT, "-picture", picture], input=events, text=True)
     faults = []
     for name, verdict in json.loads(output).items():
