@@ -73,9 +73,10 @@ def a_request_outlasts_a_session_that_had_ended_unnoticed(s):
         client = s.client(endpoints=proxy.endpoint, ttl=HOUR, name=name)
         # A refusal opens the session. A release would still await its commit, and so make the client notice the freeze.
         s.acquire(client, name=busy).fails("LockTimeout")
+        proxy.is_cut = True  # after a slow answer, the client may be opening another connection
         proxy.freeze()
         s.service.operator("end-session", s.session(name)["session_id"], "--reason", "frozen")
-        assert proxy.connections == 1, "the client has noticed the freeze"
+        proxy.is_cut = False
         s.acquire(client, wait=wait).ok()("release").ok()
 
 

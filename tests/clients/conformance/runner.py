@@ -102,14 +102,16 @@ class Scene(contextlib.ExitStack):
 
 
 def play(scenario, service, interpreter):
+    """Returns the report of its failure, or None."""
     try:
         with Scene(service, interpreter, scenario.__name__) as scene:
             scenario(scene)
     except Exception:
-        print(f"FAILED {scenario.__name__}\n{traceback.format_exc()}", flush=True)
-        return False
+        report = f"FAILED {scenario.__name__}\n{traceback.format_exc()}"
+        print(report, flush=True)
+        return report
     print(f"ok     {scenario.__name__}", flush=True)
-    return True
+    return None
 
 
 def main(scenarios):
@@ -120,6 +122,7 @@ def main(scenarios):
         service = Service(stack)
         interpreter = stack.enter_context(Interpreter(sys.argv[1:], ENVIRONMENT))
         with concurrent.futures.ThreadPoolExecutor(6) as pool:
-            results = list(pool.map(lambda scenario: play(scenario, service, interpreter), chosen))
-    print(f"{sum(results)} of {len(results)} scenarios passed")
-    sys.exit(not all(results))
+            failures = list(filter(None, pool.map(lambda scenario: play(scenario, service, interpreter), chosen)))
+    # Again, because scripts/run-tests shows only the last lines.
+    print(*failures, f"{len(chosen) - len(failures)} of {len(chosen)} scenarios passed", sep="\n")
+    sys.exit(bool(failures))
