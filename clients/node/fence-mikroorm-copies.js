@@ -27,6 +27,9 @@ const droppedBeside = new WeakMap();
 /** The entities that were deleted after a claim. @type {WeakSet<object>} */
 const deleted = new WeakSet();
 
+/** The steps that undo takeColumns(), for each open transaction. @type {WeakMap<object, (() => void)[]>} */
+const undoIn = new WeakMap();
+
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
     const map = uow.getIdentityMap();
@@ -54,8 +57,13 @@ const SUBSCRIBER = {
   },
   afterFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
     const map = em.getUnitOfWork(false).getIdentityMap();
+    const undo = em.isInTransaction() ? undoIn.getOrInsert(em.getTransactionContext(), []) : [];
     for (const { entity: saved } of uow.getChangeSets())
-      if (valuesAtCommit.has(saved) && map.getByEntity(saved)) takeColumns(map.getByEntity(saved), saved);
+      if (valuesAtCommit.has(saved) && map.getByEntity(saved)) takeColumns(map.getByEntity(saved), saved, undo);
+  },
+  // Otherwise the entity would count as saved, and a retry would write nothing.
+  afterTransactionRollback(/** @type {{ transaction: any }} */ { transaction }) {
+    for (const step of undoIn.get(transaction)?.toReversed() ?? []) step();
   },
   // An outer transaction passes such entities on to its own request.
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
@@ -82,7 +90,11 @@ function watchCopiesFor(request, manager, detached) {
   const dropped = detached.filter(({ __helper: helper }) => helper.__em === manager && helper.__managed && helper.__initialized);
   const copies = [...dropped, ...entitiesOf(manager)].filter((copy) => (map.getByEntity(copy) ?? copy) !== copy);
   if (copies.length + dropped.length === 0) return;
-  for (const entity of [...dropped, ...copies]) valuesAtCommit.set(entity, valuesOf(entity));
+  for (const entity of [...dropped, ...copies]) {
+    valuesAtCommit.set(entity, valuesOf(entity));
+    // The flush has saved these through their items, and left them dirty.
+    for (const name of changedCollections(entity)) if (entity[name].property.kind === "1:m") entity[name].takeSnapshot();
+  }
   for (const copy of copies) {
     const entity = map.getByEntity(copy);
     if (!entity.__helper.__initialized) trimSnapshot(manager, entity);
@@ -156,12 +168,21 @@ function isColumn(entity, name) {
   return entity.__helper.__meta.properties[name].kind === "scalar";
 }
 
-/** Gives the entity what a flush has saved through its copy, because queries return the entity. @param {any} entity @param {any} copy */
-function takeColumns(entity, copy) {
+/**
+ * Gives the entity what a flush has saved through its copy, because queries return the entity.
+ * @param {any} entity @param {any} copy @param {(() => void)[]} undo
+ */
+function takeColumns(entity, copy, undo) {
   const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy));
   const snapshot = entity.__helper.__originalEntityData, saved = copy.__helper.__originalEntityData;
   for (const [name, value] of values) {
     if (!snapshot || !isColumn(copy, name) || Object.is(copy[name], value)) continue;
+    const before = entity[name], stored = snapshot[name];
+    undo.push(() => {
+      entity[name] = before;
+      if (entity.__helper.__originalEntityData) entity.__helper.__originalEntityData[name] = stored;
+      values.set(name, value);
+    });
     entity[name] = copy[name];
     // A snapshot after a flush lacks the version, and a column that is undefined.
     if (name in saved) snapshot[name] = saved[name];
@@ -269,4 +290,4 @@ function copiesIn(manager) {
   return doubledIn(manager).flatMap(copiesOf);
 }
 
-module.exports = { copiesIn, isCopy, noteDeletions, watchCopies };
+module.exports = { copiesIn, copiesOf, isCopy, noteDeletions, watchCopies };

@@ -6,6 +6,19 @@ function nameOf({ __helper: helper }) {
   return `${helper.__meta.className} ${helper.getSerializedPrimaryKey()}`;
 }
 
+/** Returns a key that all objects of one row have in common. @param {any} entity */
+function rowOf({ __helper: helper }) {
+  const { uniqueName, schema } = helper.__meta.root;
+  return `${uniqueName} ${helper.__schema ?? schema ?? helper.__platform.getDefaultSchemaName()} ${helper.getSerializedPrimaryKey()}`;
+}
+
+/** @param {any} entity @returns {any[]} */
+function collectionsOf(entity) {
+  /** @type {{ name: string }[]} */
+  const relations = entity.__helper?.__meta.relations ?? []; // An embeddable may have no helper.
+  return relations.map(({ name }) => entity[name]).filter((value) => value?.getItems);
+}
+
 /**
  * Compares the entity with MikroORM's own snapshot, which it matched at the claim. A snapshot of ours would also show
  * what a concurrent transaction of the request has committed.
@@ -48,4 +61,4 @@ function entitiesOf(manager) {
   return manager.getUnitOfWork().getIdentityMap().values();
 }
 
-module.exports = { changedCollections, changedProperties, entitiesOf, isRelinked, nameOf, targetsOf };
+module.exports = { changedCollections, changedProperties, collectionsOf, entitiesOf, isRelinked, nameOf, rowOf, targetsOf };

@@ -29,6 +29,16 @@ const Order = new EntitySchema({
 const Parcel = new EntitySchema({
   name: "Parcel", properties: { id, weight: { ...number, default: 5 }, order: { kind: "1:1", entity: () => Order, mappedBy: "parcel" } },
 });
+const Prize = new EntitySchema({ name: "Prize", discriminatorColumn: "kind", discriminatorValue: "plain", properties: { id, cents: number } });
+const Medal = new EntitySchema({ name: "Medal", extends: Prize, discriminatorValue: "medal", properties: {} });
+const Shelf = new EntitySchema({ name: "Shelf", properties: { id, books: { kind: "1:m", entity: () => Book, mappedBy: "shelf" } } });
+const Book = new EntitySchema({
+  name: "Book",
+  properties: {
+    id, shelf: { kind: "m:1", entity: () => Shelf, nullable: true, deleteRule: "set null" },
+    prize: { kind: "m:1", entity: () => Prize, nullable: true },
+  },
+});
 const Line = new EntitySchema({
   name: "Line", properties: { id, cents: number, purchase: { kind: "m:1", entity: () => Purchase } },
 });
@@ -61,7 +71,8 @@ const claimed = (request, work) => request.transactional(async (em) => {
 
 before(async () => {
   orm = await MikroORM.init({
-    clientUrl: process.argv[2], entities: [Account, Member, Tag, Stock, Card, GiftCard, Order, Parcel, Line, Purchase],
+    clientUrl: process.argv[2],
+    entities: [Account, Member, Tag, Stock, Card, GiftCard, Order, Parcel, Prize, Medal, Shelf, Book, Line, Purchase],
     debug: ["query"], logger: (line) => queries.push(line),
   });
   await rival(await orm.schema.getCreateSchemaSQL());
@@ -710,4 +721,104 @@ program("a column that is cleared through a copy is written only once", async (r
   await rival("UPDATE purchase SET note = 'rival'");
   await request.flush();
   assert.deepEqual(await stored("SELECT note FROM purchase"), ["rival"]);
+});
+
+const SECOND_PURCHASE = "INSERT INTO purchase (id, state, details, account_id, payer_id) VALUES (2, 'open', '{}', 1, 1)";
+const lineOf = (em, id) => em.findOneOrFail(Line, id);
+
+for (const [name, change, lines, tags] of [
+  ["a new item", (em) => em.create(Line, { id: 3, cents: 5, purchase: 1 }), [[1, 2, 3], []], [1]],
+  ["a deleted item", async (em) => em.remove([await lineOf(em, 2), await em.findOneOrFail(Tag, 1)]), [[1], []], []],
+  ["an orphan", async (em, purchase) => purchase.lines.remove(await lineOf(em, 1)), [[2], []], [1]],
+  ["a moved item", async (em) => { (await lineOf(em, 1)).purchase = em.getReference(Purchase, 2); }, [[2], [1]], [1]],
+  ["a new link", (em, purchase) => purchase.tags.add(em.create(Tag, { id: 3 })), [[1, 2], []], [1, 3]],
+  ["replaced links", async (em, purchase) => purchase.tags.set([await em.findOneOrFail(Tag, 2)]), [[1, 2], []], [2]],
+  ["a savepoint's item", (em) => em.transactional((inner) => inner.create(Line, { id: 3, cents: 5, purchase: 2 })), [[1, 2], [3]], [1]],
+]) {
+  program(`the request's collections show ${name} after the commit`, async (request) => {
+    await rival(SECOND_PURCHASE);
+    const purchases = await request.findAll(Purchase, { ...EVERYTHING, orderBy: { id: "asc" } });
+    await claimed(request, async (em) => change(em, await em.findOneOrFail(Purchase, 1, EVERYTHING)));
+    assert.deepEqual([purchases.map((purchase) => idsOf(purchase.lines).toSorted()), idsOf(purchases[0].tags)], [lines, tags]);
+    const earlier = await everything();
+    await request.flush();
+    await claimed(request);
+    assert.deepEqual(await everything(), earlier);
+  });
+}
+
+program("the request's collections show no write that was rolled back", async (request) => {
+  const { lines } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  const failing = async (em) => {
+    await em.persist(em.create(Line, { id: 3, cents: 5, purchase: 1 })).flush();
+    throw new RangeError("rolled back");
+  };
+  await assert.rejects(claimed(request, failing), RangeError);
+  await claimed(request, (em) => assert.rejects(em.transactional(failing), RangeError));
+  assert.deepEqual(idsOf(lines).toSorted(), [1, 2]);
+});
+
+program("the request's collection is emptied with a copy's that was never loaded", async (request) => {
+  const { tags } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  await claimed(request, async (em) => (await em.findOneOrFail(Purchase, 1)).tags.removeAll());
+  assert.deepEqual([idsOf(tags), await stored("SELECT tag_id FROM purchase_tags")], [[], []]);
+});
+
+for (const strategy of ["select-in", "joined"]) {
+  program(`a copy's collection (${strategy}) knows an earlier entity as its item`, async (request) => {
+    const [tag, line] = [await request.findOneOrFail(Tag, 1), await lineOf(request, 1)];
+    await claimed(request, async (em) => {
+      await em.findOneOrFail(Purchase, 1);
+      const { lines, tags } = await em.findOneOrFail(Purchase, 1, { ...EVERYTHING, strategy });
+      assert.ok(tags.contains(tag));
+      assert.equal(lines.add(line), 0);
+      lines.set([line]);
+      assert.equal(tags.remove(tag), 1);
+    });
+    assert.deepEqual([await stored("SELECT id FROM line"), await stored("SELECT tag_id FROM purchase_tags")], [["1"], []]);
+  });
+}
+
+program("the request's collection knows a returned copy as its item", async (request) => {
+  const { tags } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Tag, 1));
+  tags.remove(copy);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
+});
+
+program("a returned entity's collection knows the request's entity as its item", async (request) => {
+  const tag = await request.findOneOrFail(Tag, 1);
+  (await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING))).tags.remove(tag);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
+});
+
+program("a change that was saved through a copy, and rolled back, can be made again", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
+  await assert.rejects(request.transactional(async (em) => {
+    copy.state = "paid";
+    await em.persist(copy).flush();
+    throw new RangeError("rolled back");
+  }), RangeError);
+  await request.transactional(async (em) => { (await em.findOneOrFail(Purchase, 1)).state = "paid"; });
+  assert.deepEqual(await stored("SELECT state FROM purchase"), ["paid"]);
+});
+
+program("a reference to a subclass that a query has loaded is no pending change", async (request) => {
+  await rival(`TRUNCATE book, prize; INSERT INTO prize (id, kind, cents) VALUES (1, 'medal', 50);
+    INSERT INTO book (id, prize_id) VALUES (1, 1)`);
+  await request.findOneOrFail(Book, 1);
+  await request.findOneOrFail(Book, 1, { populate: ["prize"] });
+  await claimed(request, async (em) => { (await em.findOneOrFail(Prize, 1)).cents = 0; });
+  assert.deepEqual(await stored("SELECT kind, cents FROM prize"), ["medal 0"]);
+});
+
+program("the request does not insert a row again that the transaction has deleted", async (request) => {
+  await rival("TRUNCATE shelf, book; INSERT INTO shelf VALUES (1); INSERT INTO book (id, shelf_id) VALUES (1, 1)");
+  await request.findOneOrFail(Book, 1, { populate: ["shelf"] });
+  await claimed(request, async (em) => em.remove(await em.findOneOrFail(Shelf, 1, { populate: ["books"] })));
+  await assert.rejects(request.flush(), unsafeTo("insert the deleted Shelf 1 again"));
+  assert.deepEqual(await stored("SELECT id FROM shelf"), []);
 });
