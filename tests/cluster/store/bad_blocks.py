@@ -42,11 +42,13 @@ class BadBlocks(unittest.TestCase):
         self.shell("cat /dev/zero >> store/rest", code=1)
 
     def damage_free_space(self):
-        """Sparsely, so that the end of a file is usually intact, and its final sync finds no new error."""
+        """Sparsely, so that the end of a file is usually intact, and its final sync finds no new error.
+
+        But one block in every 2 MiB, because ext4 may scatter a file of 6 MiB in pieces of about that size."""
         self.shell("fallocate -l 128M volume/free", code=1)
         blocks = self.blocks_of("volume/free")
         self.shell("rm volume/free; sync -f volume")
-        self.damage(block for block in blocks if block % 1024 == 800)
+        self.damage(block for block in blocks if block % 512 == 100)
 
     def test_a_backup_fails_and_the_older_ones_stay(self):
         bed = self.node(6000)
