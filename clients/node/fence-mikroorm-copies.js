@@ -30,6 +30,7 @@ const deleted = new WeakSet();
 /** The steps that undo takeColumns(), for each open transaction. @type {WeakMap<object, (() => void)[]>} */
 const undoIn = new WeakMap();
 
+/** It listens on requests. They usually share one event manager, so it must do nothing for a request that has no copies. */
 const SUBSCRIBER = {
   beforeFlush(/** @type {{ em: any, uow: any }} */ { em, uow }) {
     const map = uow.getIdentityMap();

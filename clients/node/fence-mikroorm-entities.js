@@ -6,12 +6,6 @@ function nameOf({ __helper: helper }) {
   return `${helper.__meta.className} ${helper.getSerializedPrimaryKey()}`;
 }
 
-/** Returns a key that all objects of one row have in common. @param {any} entity */
-function rowOf({ __helper: helper }) {
-  const { uniqueName, schema } = helper.__meta.root;
-  return `${uniqueName} ${helper.__schema ?? schema ?? helper.__platform.getDefaultSchemaName()} ${helper.getSerializedPrimaryKey()}`;
-}
-
 /** @param {any} entity @returns {any[]} */
 function collectionsOf(entity) {
   /** @type {{ name: string }[]} */
@@ -61,4 +55,4 @@ function entitiesOf(manager) {
   return manager.getUnitOfWork().getIdentityMap().values();
 }
 
-module.exports = { changedCollections, changedProperties, collectionsOf, entitiesOf, isRelinked, nameOf, rowOf, targetsOf };
+module.exports = { changedCollections, changedProperties, collectionsOf, entitiesOf, isRelinked, nameOf, targetsOf };

@@ -4,9 +4,9 @@
 // MikroORM answers queries from the entities that it has already loaded, so a claim clears the EntityManager. It must not
 // reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
-const { watchCollections } = require("./fence-mikroorm-collections");
 const { copiesIn, isCopy, noteDeletions, watchCopies } = require("./fence-mikroorm-copies");
 const { changedCollections, changedProperties, entitiesOf, isRelinked, nameOf, targetsOf } = require("./fence-mikroorm-entities");
+const { compareItemsByRow } = require("./fence-mikroorm-items");
 const { FenceError } = require("./fence-stores");
 
 /**
@@ -85,7 +85,7 @@ function detachEntities(given) {
   detached.recent = [...new Set([...detached.recent, ...entities])];
   detachedFrom.set(manager, detached);
   manager.getEventManager().registerSubscriber(SUBSCRIBER);
-  if (detached.recent.length > 0) watchCollections(manager, detached.recent);
+  compareItemsByRow(manager, entities);
   manager.clear();
 }
 

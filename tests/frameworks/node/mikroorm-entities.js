@@ -726,42 +726,22 @@ program("a column that is cleared through a copy is written only once", async (r
 const SECOND_PURCHASE = "INSERT INTO purchase (id, state, details, account_id, payer_id) VALUES (2, 'open', '{}', 1, 1)";
 const lineOf = (em, id) => em.findOneOrFail(Line, id);
 
-for (const [name, change, lines, tags] of [
-  ["a new item", (em) => em.create(Line, { id: 3, cents: 5, purchase: 1 }), [[1, 2, 3], []], [1]],
-  ["a deleted item", async (em) => em.remove([await lineOf(em, 2), await em.findOneOrFail(Tag, 1)]), [[1], []], []],
-  ["an orphan", async (em, purchase) => purchase.lines.remove(await lineOf(em, 1)), [[2], []], [1]],
-  ["a moved item", async (em) => { (await lineOf(em, 1)).purchase = em.getReference(Purchase, 2); }, [[2], [1]], [1]],
-  ["a new link", (em, purchase) => purchase.tags.add(em.create(Tag, { id: 3 })), [[1, 2], []], [1, 3]],
-  ["replaced links", async (em, purchase) => purchase.tags.set([await em.findOneOrFail(Tag, 2)]), [[1, 2], []], [2]],
-  ["a savepoint's item", (em) => em.transactional((inner) => inner.create(Line, { id: 3, cents: 5, purchase: 2 })), [[1, 2], [3]], [1]],
-]) {
-  program(`the request's collections show ${name} after the commit`, async (request) => {
-    await rival(SECOND_PURCHASE);
-    const purchases = await request.findAll(Purchase, { ...EVERYTHING, orderBy: { id: "asc" } });
-    await claimed(request, async (em) => change(em, await em.findOneOrFail(Purchase, 1, EVERYTHING)));
-    assert.deepEqual([purchases.map((purchase) => idsOf(purchase.lines).toSorted()), idsOf(purchases[0].tags)], [lines, tags]);
-    const earlier = await everything();
-    await request.flush();
-    await claimed(request);
-    assert.deepEqual(await everything(), earlier);
+program("a move of an item that the transaction has saved is no change of the copy's collection", async (request) => {
+  await rival(SECOND_PURCHASE);
+  await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  await claimed(request, async (em) => {
+    const { lines } = await em.findOneOrFail(Purchase, 1, EVERYTHING);
+    lines.find(({ id }) => id === 1).purchase = em.getReference(Purchase, 2);
   });
-}
-
-program("the request's collections show no write that was rolled back", async (request) => {
-  const { lines } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  const failing = async (em) => {
-    await em.persist(em.create(Line, { id: 3, cents: 5, purchase: 1 })).flush();
-    throw new RangeError("rolled back");
-  };
-  await assert.rejects(claimed(request, failing), RangeError);
-  await claimed(request, (em) => assert.rejects(em.transactional(failing), RangeError));
-  assert.deepEqual(idsOf(lines).toSorted(), [1, 2]);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT purchase_id FROM line ORDER BY id"), ["2", "1"]);
 });
 
-program("the request's collection is emptied with a copy's that was never loaded", async (request) => {
-  const { tags } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  await claimed(request, async (em) => (await em.findOneOrFail(Purchase, 1)).tags.removeAll());
-  assert.deepEqual([idsOf(tags), await stored("SELECT tag_id FROM purchase_tags")], [[], []]);
+// No library can tell which condition has loaded a collection, so a commit must not add to it.
+program("a collection that a join has filtered gets no item from the transaction", async (request) => {
+  const [{ lines }] = await request.createQueryBuilder(Purchase, "p").leftJoinAndSelect("p.lines", "l", { cents: 10 }).getResult();
+  await claimed(request, (em) => em.create(Line, { id: 3, cents: 5, purchase: 1 }));
+  assert.deepEqual(idsOf(lines), [1]);
 });
 
 for (const strategy of ["select-in", "joined"]) {
@@ -821,4 +801,18 @@ program("the request does not insert a row again that the transaction has delete
   await claimed(request, async (em) => em.remove(await em.findOneOrFail(Shelf, 1, { populate: ["books"] })));
   await assert.rejects(request.flush(), unsafeTo("insert the deleted Shelf 1 again"));
   assert.deepEqual(await stored("SELECT id FROM shelf"), []);
+});
+
+program("a savepoint's collection knows an earlier entity as its item", async (request) => {
+  const tag = await request.findOneOrFail(Tag, 1);
+  await claimed(request, (em) => em.transactional(async (inner) => (await inner.findOneOrFail(Purchase, 1, EVERYTHING)).tags.remove(tag)));
+  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
+});
+
+program("a collection that the request loads after the commit knows a returned copy as its item", async (request) => {
+  await request.findOneOrFail(Tag, 1);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Tag, 1));
+  (await request.findOneOrFail(Purchase, 1, EVERYTHING)).tags.remove(copy);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
 });
