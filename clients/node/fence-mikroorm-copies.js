@@ -10,7 +10,7 @@ const { FenceError } = require("./fence-stores");
 
 /**
  * The copies of each entity of a request. A manager can run any number of transactions, so only the last copy is kept alive.
- * @type {WeakMap<object, { last: any, older: WeakRef<any>[] }>}
+ * @type {WeakMap<object, { last: any, all: WeakRef<any>[] }>}
  */
 const copiesFrom = new WeakMap();
 
@@ -108,8 +108,8 @@ function watchCopiesFor(request, manager, detached) {
 
 /** @param {any} entity @param {any} copy */
 function addCopy(entity, copy) {
-  const known = copiesOf(entity);
-  if (!known.includes(copy)) copiesFrom.set(entity, { last: copy, older: known.map((older) => new WeakRef(older)) });
+  const all = copiesFrom.get(entity)?.all.filter((reference) => reference.deref()) ?? [];
+  if (!all.some((reference) => reference.deref() === copy)) copiesFrom.set(entity, { last: copy, all: [new WeakRef(copy), ...all] });
 }
 
 /**
@@ -265,10 +265,9 @@ function writeOnlyChanges(manager, changeSet) {
   for (const name of Object.keys(payload)) if (!(name in changes)) delete payload[name];
 }
 
-/** @param {any} entity @returns {any[]} */
+/** Returns the last copy first. @param {any} entity @returns {any[]} */
 function copiesOf(entity) {
-  const copies = copiesFrom.get(entity);
-  return copies ? [copies.last, ...copies.older.flatMap((reference) => reference.deref() ?? [])] : [];
+  return copiesFrom.get(entity)?.all.map((reference) => reference.deref()).filter(Boolean) ?? [];
 }
 
 /** Returns the manager's entities that have a copy. @param {any} manager */
@@ -286,9 +285,15 @@ function isCopy(entity) {
   return valuesAtCommit.has(entity);
 }
 
-/** @param {any} manager */
-function copiesIn(manager) {
-  return doubledIn(manager).flatMap(copiesOf);
+/**
+ * Returns the copies that may have changed since their commit. A job can have thousands, so this compares no snapshots.
+ * @param {any[]} entities
+ */
+function touchedCopiesOf(entities) {
+  return entities.flatMap(copiesOf).filter((copy) => {
+    for (const [name, value] of valuesAtCommit.get(copy) ?? []) if (!Object.is(copy[name], value)) return true;
+    return copy.__helper.__meta.relations.some((/** @type {any} */ { name, kind }) => kind === "m:n" && copy[name]?.isDirty());
+  });
 }
 
-module.exports = { copiesIn, copiesOf, isCopy, noteDeletions, watchCopies };
+module.exports = { copiesOf, isCopy, noteDeletions, touchedCopiesOf, watchCopies };

@@ -4,7 +4,7 @@
 // MikroORM answers queries from the entities that it has already loaded, so a claim clears the EntityManager. It must not
 // reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
-const { copiesIn, isCopy, noteDeletions, watchCopies } = require("./fence-mikroorm-copies");
+const { isCopy, noteDeletions, touchedCopiesOf, watchCopies } = require("./fence-mikroorm-copies");
 const { changedCollections, changedProperties, entitiesOf, isRelinked, nameOf, targetsOf } = require("./fence-mikroorm-entities");
 const { compareItemsByRow } = require("./fence-mikroorm-items");
 const { FenceError } = require("./fence-stores");
@@ -32,7 +32,10 @@ const SUBSCRIBER = {
   },
   afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
     const detached = detachedFrom.get(em);
-    if (detached) watchCopies(em, detached.recent);
+    if (!detached) return;
+    watchCopies(em, detached.recent);
+    // A copy keeps its manager alive, which must not keep the copies of the request's earlier transactions.
+    detached.recent = detached.recent.filter(({ __helper }) => __helper.__em === em);
   },
 };
 
@@ -81,7 +84,7 @@ function detachEntities(given) {
   if (!detached || detached.transaction !== transaction)
     detached = { transaction, recent: [], older: detachedEntitiesOf(manager).map((entity) => new WeakRef(entity)) };
   // hasUnflushedChanges() has filled the persist stack, which also has the entities that only a cascade reaches.
-  const entities = [...entitiesOf(manager), ...manager.getUnitOfWork().getPersistStack(), ...copiesIn(manager)];
+  const entities = [...entitiesOf(manager), ...manager.getUnitOfWork().getPersistStack()];
   detached.recent = [...new Set([...detached.recent, ...entities])];
   detachedFrom.set(manager, detached);
   manager.getEventManager().registerSubscriber(SUBSCRIBER);
@@ -91,7 +94,7 @@ function detachEntities(given) {
 
 /** @param {any} manager @param {(manager: any, entity: any) => string[]} findChanges */
 function refuseChanges(manager, findChanges) {
-  const detached = withRelated(detachedEntitiesOf(manager), manager);
+  const entities = detachedEntitiesOf(manager), detached = withRelated([...entities, ...touchedCopiesOf(entities)], manager);
   const culprit = detached.find((entity) => findChanges(manager, entity).length > 0);
   if (!culprit) return;
   const [property] = findChanges(manager, culprit);

@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { after, before, beforeEach, describe, test } = require("node:test");
 const { setImmediate } = require("node:timers/promises");
+const { queryObjects } = require("node:v8");
 const { EntitySchema, MikroORM, RequestContext } = require("@mikro-orm/postgresql");
 const { claim } = require("fencelock");
 
@@ -816,3 +817,22 @@ program("a collection that the request loads after the commit knows a returned c
   await request.flush();
   assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
 });
+
+program("a job does not keep the copies of all its claimed transactions", async (request) => {
+  class Marker {}
+  await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  for (let round = 0; round < 10; round++)
+    await claimed(request, async (em) => { (await em.findOneOrFail(Purchase, 1, EVERYTHING)).marker = new Marker(); });
+  await setImmediate(); // Until then, a WeakRef keeps its target.
+  assert.ok(queryObjects(Marker) <= 2, "collects the garbage, and counts what is left");
+  await request.flush();
+});
+
+for (const property of ["state", "tags"]) {
+  program(`a claimed transaction refuses a change of the ${property} of an older copy`, async (request) => {
+    await request.findOneOrFail(Purchase, 1);
+    const copies = [];
+    for (let round = 0; round < 3; round++) copies.push(await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING)));
+    await assert.rejects(claimed(request, (em) => CHANGES[property](copies[0], em)), refusalOf(property));
+  });
+}
