@@ -10,17 +10,20 @@ const { FenceError } = require("./fence-stores");
 
 /**
  * The copies of each entity of a request. A manager can run any number of transactions, so only the last copy is kept alive.
- * @type {WeakMap<object, { last: any, all: WeakRef<any>[] }>}
+ * @type {WeakMap<object, { last: any, older: WeakRef<any>[] }>}
  */
 const copiesFrom = new WeakMap();
 
 /** The properties of each copy at its commit. @type {WeakMap<object, Map<string, unknown>>} */
 const valuesAtCommit = new WeakMap();
 
+/** The JSON values and embeddables of copies that a commit has also given to their entities. @type {WeakSet<object>} */
+const shared = new WeakSet();
+
 /**
- * What the last claimed transaction has loaded before its claim, and the request lacks. The key is an entity of the request,
- * so that the watch ends with em.clear().
- * @type {WeakMap<object, any[]>}
+ * What claimed transactions have loaded before their claims, and the request lacks. The key is any entity of the request,
+ * so that the watch ends with em.clear(). Only the last transaction's are kept alive.
+ * @type {WeakMap<object, { last: any[], older: WeakRef<any>[] }>}
  */
 const droppedBeside = new WeakMap();
 
@@ -80,8 +83,8 @@ function noteDeletions(manager) {
 
 /** @param {any} manager The manager of a claimed transaction that has committed. @param {any[]} detached */
 function watchCopies(manager, detached) {
-  // MikroORM shows the request, and any outer transaction, only as the owners of entities.
-  const owners = new Set([...entitiesOf(manager), ...detached].map(({ __helper }) => __helper.__em));
+  // MikroORM shows the request, and any outer transaction, only as the owners of entities. A copy's owner has ended.
+  const owners = new Set([...entitiesOf(manager), ...detached].filter((entity) => !isCopy(entity)).map(({ __helper }) => __helper.__em));
   for (const request of owners) if (request && request !== manager) watchCopiesFor(request, manager, detached);
 }
 
@@ -99,17 +102,19 @@ function watchCopiesFor(request, manager, detached) {
   for (const copy of copies) {
     const entity = map.getByEntity(copy);
     if (!entity.__helper.__initialized) trimSnapshot(manager, entity);
+    for (const [name, value] of valuesOf(copy)) if (value instanceof Object && value === entity[name]) shared.add(value);
     addCopy(entity, copy);
   }
   const [witness] = map;
-  if (witness && dropped.length > 0) droppedBeside.set(witness, dropped.filter((entity) => !map.getByEntity(entity)));
+  const lacked = dropped.filter((entity) => !map.getByEntity(entity));
+  if (witness && lacked.length > 0) droppedBeside.set(witness, { last: lacked, older: droppedAt(witness).map((older) => new WeakRef(older)) });
   request.getEventManager().registerSubscriber(SUBSCRIBER);
 }
 
 /** @param {any} entity @param {any} copy */
 function addCopy(entity, copy) {
-  const all = copiesFrom.get(entity)?.all.filter((reference) => reference.deref()) ?? [];
-  if (!all.some((reference) => reference.deref() === copy)) copiesFrom.set(entity, { last: copy, all: [new WeakRef(copy), ...all] });
+  const known = copiesOf(entity);
+  if (!known.includes(copy)) copiesFrom.set(entity, { last: copy, older: known.map((older) => new WeakRef(older)) });
 }
 
 /**
@@ -130,10 +135,8 @@ function valuesOf(entity) {
 function leaveSharedEditsTo(manager, entity) {
   const [copy] = copiesOf(entity), { __meta: { properties }, __originalEntityData: snapshot } = copy.__helper;
   const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy));
-  /** @type {(name: string) => string} */
-  const outermost = (name) => (properties[name]?.embedded ? outermost(properties[name].embedded[0]) : name);
-  const isShared = (/** @type {string} */ name) => copy[name] === values.get(name) && copy[name] === entity[name];
-  const edited = changedProperties(manager, copy).filter((name) => isShared(outermost(name)));
+  const isShared = (/** @type {string} */ name) => copy[name] === values.get(name) && (copy[name] === entity[name] || shared.has(copy[name]));
+  const edited = changedProperties(manager, copy).filter((name) => isShared(outermostOf(properties, name)));
   if (edited.length === 0) return;
   const current = manager.getComparator().prepareEntity(copy);
   for (const name of edited) snapshot[name] = current[name];
@@ -152,11 +155,29 @@ function refuseChangedCopy(manager, entity, copy, changeSets) {
   const isSaved = (/** @type {string} */ name) =>
     isInFlush && isColumn(copy, name) && (!isAssigned(entity, name) || copy.__helper.__meta.properties[name].onUpdate);
   const lost = [...values.keys()].find((name) => isAssigned(copy, name) && !isLinked(name) && !isSaved(name));
-  const property = lost && (changeSets.has(copy) || changedProperties(manager, copy).length > 0) ? lost :
+  const isDirty = lost && (changeSets.has(copy) || changedProperties(manager, copy).length > 0);
+  const property = (isDirty ? lost : undefined) ?? (isInFlush ? undefined : editedValueOf(manager, entity, copy)) ??
     changedCollections(copy).find((name) => (copy[name].property.owner ? !isInFlush : isIgnored(copy[name], changeSets)));
   if (!property) return;
   throw new FenceError(`${nameOf(copy)} is a copy that a claimed transaction has loaded, so the change of '${property}' cannot ` +
     "be saved: call em.clear(), query the entity again, and change that object", { reason: "DETACHED_ENTITY" });
+}
+
+/**
+ * Returns the name of a JSON value or an embeddable that was edited in place, and that the entity does not share.
+ * @param {any} manager @param {any} entity @param {any} copy
+ */
+function editedValueOf(manager, entity, copy) {
+  const { properties } = copy.__helper.__meta;
+  const isOwnObject = (/** @type {string} */ name) => ["scalar", "embedded"].includes(properties[name].kind) &&
+    copy[name] instanceof Object && !(copy[name] instanceof Date) && copy[name] !== entity[name];
+  if (!valuesAtCommit.get(copy)?.keys().some(isOwnObject)) return undefined;
+  return changedProperties(manager, copy).map((name) => outermostOf(properties, name)).find(isOwnObject);
+}
+
+/** Returns the embeddable that has this property, or else its name. @param {any} properties @param {string} name @returns {string} */
+function outermostOf(properties, name) {
+  return properties[name]?.embedded ? outermostOf(properties, properties[name].embedded[0]) : name;
 }
 
 /** @param {any} manager @param {any} entity @param {Map<any, any>} changeSets */
@@ -265,9 +286,10 @@ function writeOnlyChanges(manager, changeSet) {
   for (const name of Object.keys(payload)) if (!(name in changes)) delete payload[name];
 }
 
-/** Returns the last copy first. @param {any} entity @returns {any[]} */
+/** @param {any} entity @returns {any[]} */
 function copiesOf(entity) {
-  return copiesFrom.get(entity)?.all.map((reference) => reference.deref()).filter(Boolean) ?? [];
+  const copies = copiesFrom.get(entity);
+  return copies ? [copies.last, ...copies.older.flatMap((reference) => reference.deref() ?? [])] : [];
 }
 
 /** Returns the manager's entities that have a copy. @param {any} manager */
@@ -277,7 +299,13 @@ function doubledIn(manager) {
 
 /** @param {any} manager */
 function droppedIn(manager) {
-  return entitiesOf(manager).flatMap((entity) => droppedBeside.get(entity) ?? []);
+  return entitiesOf(manager).flatMap(droppedAt);
+}
+
+/** @param {any} witness @returns {any[]} */
+function droppedAt(witness) {
+  const { last = [], older = [] } = droppedBeside.get(witness) ?? {};
+  return [...last, ...older.flatMap((reference) => reference.deref() ?? [])];
 }
 
 /** @param {any} entity */
@@ -285,15 +313,9 @@ function isCopy(entity) {
   return valuesAtCommit.has(entity);
 }
 
-/**
- * Returns the copies that may have changed since their commit. A job can have thousands, so this compares no snapshots.
- * @param {any[]} entities
- */
-function touchedCopiesOf(entities) {
-  return entities.flatMap(copiesOf).filter((copy) => {
-    for (const [name, value] of valuesAtCommit.get(copy) ?? []) if (!Object.is(copy[name], value)) return true;
-    return copy.__helper.__meta.relations.some((/** @type {any} */ { name, kind }) => kind === "m:n" && copy[name]?.isDirty());
-  });
+/** Returns the objects that earlier claims have left outside the manager. @param {any} manager */
+function copiesIn(manager) {
+  return [...doubledIn(manager).flatMap(copiesOf), ...droppedIn(manager)];
 }
 
-module.exports = { copiesOf, isCopy, noteDeletions, touchedCopiesOf, watchCopies };
+module.exports = { copiesIn, isCopy, noteDeletions, watchCopies };

@@ -4,7 +4,7 @@
 // MikroORM answers queries from the entities that it has already loaded, so a claim clears the EntityManager. It must not
 // reload those entities, because concurrent transactions of a request share them. MikroORM ignores the changes of an
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
-const { isCopy, noteDeletions, touchedCopiesOf, watchCopies } = require("./fence-mikroorm-copies");
+const { copiesIn, noteDeletions, watchCopies } = require("./fence-mikroorm-copies");
 const { changedCollections, changedProperties, entitiesOf, isRelinked, nameOf, targetsOf } = require("./fence-mikroorm-entities");
 const { compareItemsByRow } = require("./fence-mikroorm-items");
 const { FenceError } = require("./fence-stores");
@@ -30,9 +30,9 @@ const SUBSCRIBER = {
   afterFlush(/** @type {{ em: any }} */ { em }) {
     refuseChanges(em, changesOf);
   },
-  afterTransactionCommit(/** @type {{ em: any }} */ { em }) {
+  afterTransactionCommit(/** @type {{ em: any, transaction: object }} */ { em, transaction }) {
     const detached = detachedFrom.get(em);
-    if (!detached) return;
+    if (!detached || detached.transaction !== transaction) return;
     watchCopies(em, detached.recent);
     // A copy keeps its manager alive, which must not keep the copies of the request's earlier transactions.
     detached.recent = detached.recent.filter(({ __helper }) => __helper.__em === em);
@@ -84,7 +84,7 @@ function detachEntities(given) {
   if (!detached || detached.transaction !== transaction)
     detached = { transaction, recent: [], older: detachedEntitiesOf(manager).map((entity) => new WeakRef(entity)) };
   // hasUnflushedChanges() has filled the persist stack, which also has the entities that only a cascade reaches.
-  const entities = [...entitiesOf(manager), ...manager.getUnitOfWork().getPersistStack()];
+  const entities = [...entitiesOf(manager), ...manager.getUnitOfWork().getPersistStack(), ...copiesIn(manager)];
   detached.recent = [...new Set([...detached.recent, ...entities])];
   detachedFrom.set(manager, detached);
   manager.getEventManager().registerSubscriber(SUBSCRIBER);
@@ -94,7 +94,7 @@ function detachEntities(given) {
 
 /** @param {any} manager @param {(manager: any, entity: any) => string[]} findChanges */
 function refuseChanges(manager, findChanges) {
-  const entities = detachedEntitiesOf(manager), detached = withRelated([...entities, ...touchedCopiesOf(entities)], manager);
+  const detached = withRelated(detachedEntitiesOf(manager), manager);
   const culprit = detached.find((entity) => findChanges(manager, entity).length > 0);
   if (!culprit) return;
   const [property] = findChanges(manager, culprit);
@@ -154,9 +154,7 @@ function rolledBackFor(entity) {
 
 /** Returns the names of the changed properties and collections. @param {any} manager @param {any} entity */
 function changesOf(manager, entity) {
-  // A query of the request takes the items out of a copy's inverse collections.
-  const collections = changedCollections(entity).filter((name) => !isCopy(entity) || entity[name].property.owner);
-  return [...changedProperties(manager, entity), ...collections.filter((name) => !isOnlyRelinked(entity[name]))];
+  return [...changedProperties(manager, entity), ...changedCollections(entity).filter((name) => !isOnlyRelinked(entity[name]))];
 }
 
 /** Whether only a query has changed the collection, as a refresh() of one of its items does. @param {any} collection */

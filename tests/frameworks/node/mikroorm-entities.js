@@ -760,21 +760,6 @@ for (const strategy of ["select-in", "joined"]) {
   });
 }
 
-program("the request's collection knows a returned copy as its item", async (request) => {
-  const { tags } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  const copy = await claimed(request, (em) => em.findOneOrFail(Tag, 1));
-  tags.remove(copy);
-  await request.flush();
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
-});
-
-program("a returned entity's collection knows the request's entity as its item", async (request) => {
-  const tag = await request.findOneOrFail(Tag, 1);
-  (await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING))).tags.remove(tag);
-  await request.flush();
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
-});
-
 program("a change that was saved through a copy, and rolled back, can be made again", async (request) => {
   await request.findOneOrFail(Purchase, 1);
   const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
@@ -810,14 +795,6 @@ program("a savepoint's collection knows an earlier entity as its item", async (r
   assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
 });
 
-program("a collection that the request loads after the commit knows a returned copy as its item", async (request) => {
-  await request.findOneOrFail(Tag, 1);
-  const copy = await claimed(request, (em) => em.findOneOrFail(Tag, 1));
-  (await request.findOneOrFail(Purchase, 1, EVERYTHING)).tags.remove(copy);
-  await request.flush();
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
-});
-
 program("a job does not keep the copies of all its claimed transactions", async (request) => {
   class Marker {}
   await request.findOneOrFail(Purchase, 1, EVERYTHING);
@@ -836,3 +813,73 @@ for (const property of ["state", "tags"]) {
     await assert.rejects(claimed(request, (em) => CHANGES[property](copies[0], em)), refusalOf(property));
   });
 }
+
+for (const takeOut of ["remove", "removeAll"]) {
+  program(`an earlier entity that is added again after ${takeOut}() keeps its row`, async (request) => {
+    const line = await lineOf(request, 1);
+    await claimed(request, async (em) => {
+      const { lines } = await em.findOneOrFail(Purchase, 1, EVERYTHING);
+      lines[takeOut](line);
+      lines.add(line);
+    });
+    assert.deepEqual(await stored("SELECT id FROM line WHERE id = 1"), ["1"]);
+  });
+}
+
+program("the removal of a copy from an earlier collection is refused", async (request) => {
+  const { tags } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  await assert.rejects(claimed(request, async (em) => {
+    const tag = await em.findOneOrFail(Tag, 1);
+    tags.remove(tag);
+  }), refusalOf("tags"));
+});
+
+program("after the commit, an outdated collection takes no moved item for its own", async (request) => {
+  await rival(SECOND_PURCHASE);
+  const { lines } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  const moved = await claimed(request, async (em) => Object.assign(await lineOf(em, 1), { purchase: em.getReference(Purchase, 2) }));
+  assert.deepEqual([lines.contains(moved), lines.remove(moved)], [false, 0]);
+  lines.add(moved);
+  await assert.rejects(request.flush(), refusalOfCopy("purchase"));
+});
+
+program("a change of an earlier entity is still refused after a savepoint from begin()", async (request) => {
+  const purchase = await request.findOneOrFail(Purchase, 1);
+  await assert.rejects(claimed(request, async (em) => {
+    await em.begin();
+    await em.commit();
+    purchase.state = "paid";
+  }), refusalOf("state"));
+});
+
+program("the next claimed transaction refuses an addition to a returned copy's collection", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  const { lines } = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
+  await assert.rejects(claimed(request, (em) => lines.add(em.create(Line, { id: 3, cents: 5 }, { persist: false }))), refusalOf("lines"));
+});
+
+for (const [name, save, refusal] of [
+  ["a claimed transaction", (request, change) => claimed(request, change), refusalOf("details")],
+  ["the request", async (request, change) => { change(); await request.flush(); }, refusalOfCopy("details")],
+]) {
+  program(`${name} refuses an edit in an entity that an older transaction has loaded before its claim`, async (request) => {
+    await rival(SECOND_PURCHASE);
+    const loaded = [];
+    for (const id of [1, 2]) {
+      await request.transactional(async (em) => {
+        loaded.push(await em.findOneOrFail(Purchase, id));
+        await claim(em, LOCK);
+        await em.findOneOrFail(Tag, 1);
+      });
+    }
+    await assert.rejects(save(request, () => CHANGES.details(loaded[0])), refusal);
+  });
+}
+
+program("after the commit, the request's collection removes the item of a returned copy", async (request) => {
+  const { tags } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Tag, 1));
+  tags.remove(copy);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
+});
