@@ -17,9 +17,6 @@ const copiesFrom = new WeakMap();
 /** The properties of each copy at its commit. @type {WeakMap<object, Map<string, unknown>>} */
 const valuesAtCommit = new WeakMap();
 
-/** The JSON values and embeddables of copies that a commit has also given to their entities. @type {WeakSet<object>} */
-const shared = new WeakSet();
-
 /**
  * What claimed transactions have loaded before their claims, and the request lacks. The key is any entity of the request,
  * so that the watch ends with em.clear(). Only the last transaction's are kept alive.
@@ -102,7 +99,6 @@ function watchCopiesFor(request, manager, detached) {
   for (const copy of copies) {
     const entity = map.getByEntity(copy);
     if (!entity.__helper.__initialized) trimSnapshot(manager, entity);
-    for (const [name, value] of valuesOf(copy)) if (value instanceof Object && value === entity[name]) shared.add(value);
     addCopy(entity, copy);
   }
   const [witness] = map;
@@ -129,13 +125,14 @@ function valuesOf(entity) {
 
 /**
  * The commit gives the entity the very objects of its last copy, such as JSON values and embeddables. An edit inside one is saved
- * through the entity, so it must not count as a change of the copy too.
+ * through the entity, or overwritten by its new value, so it must not count as a change of the copy too.
  * @param {any} manager @param {any} entity
  */
 function leaveSharedEditsTo(manager, entity) {
   const [copy] = copiesOf(entity), { __meta: { properties }, __originalEntityData: snapshot } = copy.__helper;
   const values = /** @type {Map<string, unknown>} */ (valuesAtCommit.get(copy));
-  const isShared = (/** @type {string} */ name) => copy[name] === values.get(name) && (copy[name] === entity[name] || shared.has(copy[name]));
+  const isReplaced = (/** @type {string} */ name) => changedProperties(manager, entity).some((each) => outermostOf(properties, each) === name);
+  const isShared = (/** @type {string} */ name) => copy[name] === values.get(name) && (copy[name] === entity[name] || isReplaced(name));
   const edited = changedProperties(manager, copy).filter((name) => isShared(outermostOf(properties, name)));
   if (edited.length === 0) return;
   const current = manager.getComparator().prepareEntity(copy);
@@ -318,4 +315,4 @@ function copiesIn(manager) {
   return [...doubledIn(manager).flatMap(copiesOf), ...droppedIn(manager)];
 }
 
-module.exports = { copiesIn, isCopy, noteDeletions, watchCopies };
+module.exports = { copiesIn, copiesOf, isCopy, noteDeletions, watchCopies };

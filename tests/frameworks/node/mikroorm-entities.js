@@ -883,3 +883,35 @@ program("after the commit, the request's collection removes the item of a return
   await request.flush();
   assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
 });
+
+program("an edit of a copy's JSON value is saved or refused after a query has given the entity a new one", async (request) => {
+  await request.findOneOrFail(Purchase, 1);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
+  await request.findOneOrFail(Purchase, 1, { refresh: true });
+  copy.details.a = 2;
+  await assert.rejects(request.flush(), refusalOfCopy("details"));
+  await request.persist(copy).flush();
+  assert.deepEqual(await stored("SELECT details::text FROM purchase"), ['{"a": 2}']);
+});
+
+program("set() in a second claimed transaction keeps the items that the first has returned", async (request) => {
+  await request.findOneOrFail(Purchase, 1, EVERYTHING);
+  const first = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
+  await claimed(request, async (em) => (await em.findOneOrFail(Purchase, 1, EVERYTHING)).lines.set(first.lines.getItems()));
+  assert.deepEqual(await stored("SELECT id FROM line ORDER BY id"), ["1", "2"]);
+});
+
+program("a returned entity's collection removes the item of the request's entity", async (request) => {
+  const tag = await request.findOneOrFail(Tag, 1);
+  (await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING))).tags.remove(tag);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
+});
+
+program("a collection that the request loads after the commit removes the item of a returned copy", async (request) => {
+  await request.findOneOrFail(Tag, 1);
+  const copy = await claimed(request, (em) => em.findOneOrFail(Tag, 1));
+  (await request.findOneOrFail(Purchase, 1, EVERYTHING)).tags.remove(copy);
+  await request.flush();
+  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
+});
