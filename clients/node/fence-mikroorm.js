@@ -6,7 +6,7 @@
 // entity that clear() has detached, so each later flush of the manager looks for such changes, and fails if it finds one.
 const { copiesIn, noteDeletions, watchCopies } = require("./fence-mikroorm-copies");
 const { changedCollections, changedProperties, entitiesOf, isRelinked, nameOf, targetsOf } = require("./fence-mikroorm-entities");
-const { compareItemsByRow } = require("./fence-mikroorm-items");
+const { checkItems } = require("./fence-mikroorm-items");
 const { FenceError } = require("./fence-stores");
 
 /**
@@ -88,7 +88,7 @@ function detachEntities(given) {
   detached.recent = [...new Set([...detached.recent, ...entities])];
   detachedFrom.set(manager, detached);
   manager.getEventManager().registerSubscriber(SUBSCRIBER);
-  compareItemsByRow(manager, entities);
+  checkItems(manager, entities);
   manager.clear();
 }
 

@@ -745,21 +745,6 @@ program("a collection that a join has filtered gets no item from the transaction
   assert.deepEqual(idsOf(lines), [1]);
 });
 
-for (const strategy of ["select-in", "joined"]) {
-  program(`a copy's collection (${strategy}) knows an earlier entity as its item`, async (request) => {
-    const [tag, line] = [await request.findOneOrFail(Tag, 1), await lineOf(request, 1)];
-    await claimed(request, async (em) => {
-      await em.findOneOrFail(Purchase, 1);
-      const { lines, tags } = await em.findOneOrFail(Purchase, 1, { ...EVERYTHING, strategy });
-      assert.ok(tags.contains(tag));
-      assert.equal(lines.add(line), 0);
-      lines.set([line]);
-      assert.equal(tags.remove(tag), 1);
-    });
-    assert.deepEqual([await stored("SELECT id FROM line"), await stored("SELECT tag_id FROM purchase_tags")], [["1"], []]);
-  });
-}
-
 program("a change that was saved through a copy, and rolled back, can be made again", async (request) => {
   await request.findOneOrFail(Purchase, 1);
   const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
@@ -789,12 +774,6 @@ program("the request does not insert a row again that the transaction has delete
   assert.deepEqual(await stored("SELECT id FROM shelf"), []);
 });
 
-program("a savepoint's collection knows an earlier entity as its item", async (request) => {
-  const tag = await request.findOneOrFail(Tag, 1);
-  await claimed(request, (em) => em.transactional(async (inner) => (await inner.findOneOrFail(Purchase, 1, EVERYTHING)).tags.remove(tag)));
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
-});
-
 program("a job does not keep the copies of all its claimed transactions", async (request) => {
   class Marker {}
   await request.findOneOrFail(Purchase, 1, EVERYTHING);
@@ -814,31 +793,11 @@ for (const property of ["state", "tags"]) {
   });
 }
 
-for (const takeOut of ["remove", "removeAll"]) {
-  program(`an earlier entity that is added again after ${takeOut}() keeps its row`, async (request) => {
-    const line = await lineOf(request, 1);
-    await claimed(request, async (em) => {
-      const { lines } = await em.findOneOrFail(Purchase, 1, EVERYTHING);
-      lines[takeOut](line);
-      lines.add(line);
-    });
-    assert.deepEqual(await stored("SELECT id FROM line WHERE id = 1"), ["1"]);
-  });
-}
-
-program("the removal of a copy from an earlier collection is refused", async (request) => {
-  const { tags } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  await assert.rejects(claimed(request, async (em) => {
-    const tag = await em.findOneOrFail(Tag, 1);
-    tags.remove(tag);
-  }), refusalOf("tags"));
-});
-
 program("after the commit, an outdated collection takes no moved item for its own", async (request) => {
   await rival(SECOND_PURCHASE);
   const { lines } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
   const moved = await claimed(request, async (em) => Object.assign(await lineOf(em, 1), { purchase: em.getReference(Purchase, 2) }));
-  assert.deepEqual([lines.contains(moved), lines.remove(moved)], [false, 0]);
+  assert.equal(lines.contains(moved), false);
   lines.add(moved);
   await assert.rejects(request.flush(), refusalOfCopy("purchase"));
 });
@@ -876,14 +835,6 @@ for (const [name, save, refusal] of [
   });
 }
 
-program("after the commit, the request's collection removes the item of a returned copy", async (request) => {
-  const { tags } = await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  const copy = await claimed(request, (em) => em.findOneOrFail(Tag, 1));
-  tags.remove(copy);
-  await request.flush();
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
-});
-
 program("an edit of a copy's JSON value is saved or refused after a query has given the entity a new one", async (request) => {
   await request.findOneOrFail(Purchase, 1);
   const copy = await claimed(request, (em) => em.findOneOrFail(Purchase, 1));
@@ -894,24 +845,50 @@ program("an edit of a copy's JSON value is saved or refused after a query has gi
   assert.deepEqual(await stored("SELECT details::text FROM purchase"), ['{"a": 2}']);
 });
 
-program("set() in a second claimed transaction keeps the items that the first has returned", async (request) => {
-  await request.findOneOrFail(Purchase, 1, EVERYTHING);
-  const first = await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING));
-  await claimed(request, async (em) => (await em.findOneOrFail(Purchase, 1, EVERYTHING)).lines.set(first.lines.getItems()));
-  assert.deepEqual(await stored("SELECT id FROM line ORDER BY id"), ["1", "2"]);
-});
+const purchaseOf = (em, more) => em.findOneOrFail(Purchase, 1, { ...EVERYTHING, ...more });
+const tagOf = (em) => em.findOneOrFail(Tag, 1);
 
-program("a returned entity's collection removes the item of the request's entity", async (request) => {
-  const tag = await request.findOneOrFail(Tag, 1);
-  (await claimed(request, (em) => em.findOneOrFail(Purchase, 1, EVERYTHING))).tags.remove(tag);
-  await request.flush();
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
-});
+for (const [name, method, run] of [
+  ["a copy's collection", "remove", (request, { tag }) => claimed(request, async (em) => (await purchaseOf(em)).tags.remove(tag))],
+  ["a copy's collection", "set", (request, { line }) => claimed(request, async (em) => (await purchaseOf(em)).lines.set([line]))],
+  ["an emptied collection", "add", (request, { line }) => claimed(request, async (em) => {
+    const { lines } = await purchaseOf(em);
+    lines.removeAll();
+    lines.add(line);
+  })],
+  ["a collection from a second, joined query", "remove", (request, { tag }) => claimed(request, async (em) => {
+    await em.findOneOrFail(Purchase, 1);
+    (await purchaseOf(em, { strategy: "joined" })).tags.remove(tag);
+  })],
+  ["a savepoint's collection", "remove", (request, { tag }) =>
+    claimed(request, (em) => em.transactional(async (inner) => (await purchaseOf(inner)).tags.remove(tag)))],
+  ["an earlier collection", "remove", async (request) => {
+    const { tags } = await purchaseOf(request);
+    await claimed(request, (em) => tagOf(em).then((copy) => tags.remove(copy)));
+  }],
+  ["a second transaction's collection", "set", async (request) => {
+    const copy = await claimed(request, (em) => lineOf(em, 1));
+    await claimed(request, async (em) => (await purchaseOf(em)).lines.set([copy]));
+  }],
+  ["a returned entity's collection", "remove", async (request, { tag }) => (await claimed(request, purchaseOf)).tags.remove(tag)],
+  ["a collection that is loaded after the commit", "remove", async (request) => {
+    const copy = await claimed(request, tagOf);
+    (await purchaseOf(request)).tags.remove(copy);
+  }],
+]) {
+  program(`${method}() of ${name} refuses the other object of an item`, async (request) => {
+    const earlier = await everything(), entities = { tag: await tagOf(request), line: await lineOf(request, 1) };
+    await assert.rejects(run(request, entities), { reason: "DETACHED_ENTITY", message: new RegExp(`two objects.*so ${method}\\(\\)`) });
+    assert.deepEqual(await everything(), earlier);
+  });
+}
 
-program("a collection that the request loads after the commit removes the item of a returned copy", async (request) => {
-  await request.findOneOrFail(Tag, 1);
-  const copy = await claimed(request, (em) => em.findOneOrFail(Tag, 1));
-  (await request.findOneOrFail(Purchase, 1, EVERYTHING)).tags.remove(copy);
-  await request.flush();
-  assert.deepEqual(await stored("SELECT tag_id FROM purchase_tags"), []);
+program("a copy's collections take the earlier entities with which MikroORM stores the right rows", async (request) => {
+  const tags = await request.findAll(Tag), line = await lineOf(request, 1);
+  await claimed(request, async (em) => {
+    const purchase = await purchaseOf(em);
+    purchase.tags.set(tags.values());
+    purchase.lines.remove(line);
+  });
+  assert.deepEqual([await stored("SELECT tag_id FROM purchase_tags ORDER BY 1"), await stored("SELECT id FROM line")], [["1", "2"], ["2"]]);
 });
