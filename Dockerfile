@@ -35,7 +35,7 @@ RUN install -D -m 644 -t /image/etc /etc/os-release && install -d /image/var/lib
 FROM scratch
 LABEL org.opencontainers.image.title="Fencelock" \
       org.opencontainers.image.description="Distributed lock service with fencing tokens" \
-      org.opencontainers.image.version="0.13.0" \
+      org.opencontainers.image.version="0.14.0" \
       org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /image /
 COPY --from=build --chown=65532:0 /volumes /var/lib

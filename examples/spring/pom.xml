@@ -18,7 +18,7 @@
     <dependency>
       <groupId>dev.fencelock</groupId>
       <artifactId>fencelock-spring</artifactId>
-      <version>0.13.0</version>
+      <version>0.14.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

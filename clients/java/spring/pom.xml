@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.fencelock</groupId>
   <artifactId>fencelock-spring</artifactId>
-  <version>0.13.0</version>
+  <version>0.14.0</version>
   <name>Fencelock for Spring</name>
   <description>Locks and fences for Spring's transactions, and a lock provider for ShedLock</description>
   <url>https://github.com/fencelock/fencelock</url>

@@ -3,7 +3,7 @@ module frameworks
 go 1.27.0
 
 require (
-	github.com/fencelock/fencelock/clients/go v0.13.0
+	github.com/fencelock/fencelock/clients/go v0.14.0
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.14.1
