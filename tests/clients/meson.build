@@ -50,7 +50,7 @@ foreach language, interpreter : interpreters
     test('conformance_' + language, python,
         args: [files('conformance/scenarios.py'), interpreter[0]],
         env: interpreter[1],
-        depends: [interpreter[2], fencelock_tool, fencelockd],
+        depends: [interpreter[2], fencelock_tool, fencelockd, odd_host],
         suite: 'clients', protocol: 'exitcode', timeout: 600)
     if language not in ['c', 'asyncio']
         test('running_node_' + language, python,

@@ -1,5 +1,5 @@
 test('wine', python,
     args: files('packages.py'),
     env: rig_environment,
-    depends: [fencelock_tool, fencelockd, fencelock_lib],
+    depends: [fencelock_tool, fencelockd, fencelock_lib, odd_host],
     suite: ['windows', 'long'], protocol: 'exitcode', timeout: 1800)

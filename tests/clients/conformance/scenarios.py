@@ -2,8 +2,10 @@
 
     scenarios.py COMMAND...
 """
+import contextlib
 import hashlib
 import os
+import pathlib
 import re
 import signal
 import time
@@ -15,7 +17,7 @@ import leaders
 import routine
 import stalls
 from clients.conformance.runner import MINUTE, main
-from rig import MEMORY, Bed, Daemon, Redis, free_port
+from rig import BUILD, MEMORY, Bed, Daemon, Redis, free_port
 from rig.access import OPEN, apply_access
 
 SCENARIOS = []
@@ -48,27 +50,44 @@ def a_silent_connection_is_kept_until_another_one_answers(s):
     lock("release").ok()
 
 
+@contextlib.contextmanager
+def stopped_clock(node, directory):
+    clock = pathlib.Path(directory, str(node.pid), "ms")
+    clock.parent.mkdir(exist_ok=True)
+    node.stop()  # or its clock could pass ours meanwhile
+    clock.touch()
+    os.truncate(clock, int(time.clock_gettime(time.CLOCK_BOOTTIME) * 1000))
+    node.cont()
+    try:
+        yield
+    finally:
+        clock.unlink()
+
+
 @scenario
 def a_release_returns_before_its_commit(s):
-    """Nothing commits while both followers are stopped. A leader promises only for 100 ms after its last commit, so a
-    busy machine may need several turns."""
-    bed = s.enter_context(Bed(nodes=3, directory=MEMORY))
+    """Nothing commits while both followers are stopped. A leader promises only for 100 ms after its last commit, which
+    a busy machine never meets, so its clock stands still meanwhile (odd_host.c). The first turns may come before the
+    followers have announced that they honour promises."""
+    bed = Bed(nodes=3, directory=MEMORY, options=["--election-timeout=3s"])
+    bed.on_disk = ["sh", "-c", f'ODD_HOST={bed.dir}/$$ LD_PRELOAD={BUILD}/tests/cluster/libodd_host.so exec "$@"', "sh"]
+    s.enter_context(bed)
 
     def returns_without_followers():
         leader = bed.leader()
         followers = [node.process for i, node in bed.nodes.items() if i != leader]
         client = s.client(endpoints=bed.endpoints([leader]), ca=None, server_name=None, credential=None)
-        lock = s.acquire(client).ok()
-        for follower in followers:
-            follower.send_signal(signal.SIGSTOP)
-        try:
-            for follower in followers:
-                os.waitid(os.P_PID, follower.pid, os.WSTOPPED)
-            release = lock("release")
-            has_returned = release.is_answered_within(seconds=1)
-        finally:
-            for follower in followers:
-                follower.send_signal(signal.SIGCONT)
+        s.acquire(client).ok()("release").ok()  # this opens the session
+        with stopped_clock(bed.nodes[leader].process, bed.dir):
+            lock = s.acquire(client).ok()
+            try:
+                for follower in followers:
+                    follower.stop()
+                release = lock("release")
+                has_returned = release.is_answered_within(seconds=2)
+            finally:
+                for follower in followers:
+                    follower.cont()
         release.ok()
         s.acquire(client).ok()("release").ok()
         return has_returned

@@ -7,7 +7,7 @@ go_pure = custom_target('go-pure',
 test('conformance_go_pure', python,
     args: [files('../conformance/scenarios.py'), go_pure.full_path() / 'interpreter'],
     env: rig_environment + {'GATEWAY_ONLY': '1'},
-    depends: [go_pure, fencelock_tool, fencelockd],
+    depends: [go_pure, fencelock_tool, fencelockd, odd_host],
     suite: 'clients', protocol: 'exitcode', timeout: 600)
 test('outdated_table_go_pure', python,
     args: [files('../conformance/outdated.py'), go_pure.full_path() / 'interpreter'],
